@@ -136,8 +136,8 @@ func (wf *Workflow[P]) Patched(name string) bool {
 	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
 }
 
-// StepError is a downstream's final rejection of a step. It is built from the journal in
-// every run, so it does not wrap the error that the step's function returned.
+// StepError is a downstream's final rejection of a step. Each time the workflow function runs, the StepError is rebuilt
+// from the journal, so it does not wrap the error that the step's function returned.
 type StepError struct {
 	Step    string
 	Status  int    // the HTTP status, or 0

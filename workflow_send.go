@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// sendWindow is how long Workflow.Send may repeat a message. A consumer retains its claims for 30 days by default. So
-// the last repeat can wait in the consumer's queue for a task's lifetime, 21 days, and still be recognised.
+// sendWindow is how long Workflow.Send may repeat a message. A consumer recognises a repeat only while it retains the
+// claim, 30 days by default. That covers these 7 days, plus a task's lifetime of 21 days in the consumer's queue.
 const sendWindow = 7 * 24 * time.Hour
 
 // Send is a step that sends m to a queue or topic of the worker's namespace, at least once. Every

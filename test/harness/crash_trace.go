@@ -26,8 +26,8 @@ func unsettled(events []event) []string {
 	return slices.Sorted(maps.Keys(open))
 }
 
-// cameAndGone describes the message that a Service Bus event adds to an entity, and the one that it removes.
-// Either may be empty.
+// cameAndGone describes the message that a Service Bus event adds to the task queue or a subscription, and the message
+// that it removes. A result is "" if the event adds or removes no such message.
 func cameAndGone(e event) (came, gone string) {
 	if e.Service != "servicebus" || e.Entity != message.Tasks && !strings.Contains(e.Entity, "/subscriptions/") {
 		return "", ""

@@ -54,8 +54,8 @@ const (
 	lieNoConditions = "store-ignores-conditions"
 )
 
-// lies maps each defect to the emulator behaviours that it disables. Either the ETag or the patch condition
-// would reject the duplicate completion, so lieNoConditions disables both.
+// lies maps each value of -lie to the emulator behaviours that it disables. lieNoConditions disables both ETag checks
+// and patch conditions, because either alone would stop a duplicate event from completing the execution again.
 var lies = map[string][]string{
 	lieForgetful: {"downstream.idempotency"}, lieNoKill: nil, lieLock: {"servicebus.lock-expiry"},
 	lieNoDuplicate: nil, lieNoConditions: {"cosmos.if-match/executions", "cosmos.patch-condition"},
@@ -148,8 +148,8 @@ func (d *demonstration) perform(ctx context.Context) error {
 	return noteErr
 }
 
-// prepare starts everything except worker 2, and submits the task. It adds one fault rule, which holds the
-// write that would complete worker 1's claim. The rule matches the body, so that it skips lease renewals.
+// prepare starts everything except worker 2, and submits the task. It adds one fault rule, which blocks the write that
+// would complete worker 1's claim. The rule matches only the status COMPLETED, so that lease renewals still pass.
 func (d *demonstration) prepare(ctx context.Context) error {
 	entities := filepath.Join(d.dir, "servicebus.json")
 	d.handlers = filepath.Join(d.dir, "handlers.yaml")

@@ -130,7 +130,7 @@ func keepDemo(t *testing.T, bin string, env []string, meanwhile func(t *testing.
 	return append([]string{""}, lines...), cmd.ProcessState.ExitCode()
 }
 
-// drawn checks that `taskctl timeline` draws the same 14 arrows as the demo, in order.
+// drawn checks that the sequence diagram of `taskctl timeline` has the demo's 14 steps, in order.
 func drawn(t *testing.T, bin, command string) {
 	t.Helper()
 	if task, _, _ := strings.Cut(strings.TrimPrefix(command, "timeline "), " "); task != "82f3" {

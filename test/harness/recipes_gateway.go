@@ -94,8 +94,8 @@ type recordedResponse struct {
 	body   []byte
 }
 
-// recordGateway captures the emulator's response for each error of a fault. It uses HTTP, because the harness
-// cannot import the emulator.
+// recordGateway makes the downstream emulator return each gateway error in g, and captures the responses for the fake
+// API to send later. It uses HTTP, because the harness cannot import the emulator.
 func (r *recipeRun) recordGateway(ctx context.Context, g gatewayFault) (map[gatewayError]*recordedResponse, error) {
 	responses := map[gatewayError]*recordedResponse{}
 	for _, e := range []gatewayError{g.before, g.after, g.read} {

@@ -148,7 +148,8 @@ func (r standInRequest) apply(key string, maxLength int) bool {
 	return true
 }
 
-// inProgress is true for the first repeat of a request whose response was lost.
+// inProgress reports whether the fake API should respond that the original request is still in progress. It does so
+// once, to the first repeat of a request whose response was lost.
 func (r standInRequest) inProgress() bool {
 	if r.fault != lostResponse || r.effects == 0 {
 		return false

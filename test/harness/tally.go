@@ -165,8 +165,8 @@ func (t *tally) take(events []event) {
 	t.changed = make(chan struct{})
 }
 
-// jobOf returns the task of an event, or nil. Downstream events are matched by trace ID, and all others by
-// execution ID. An effect without a task is recorded as a stray.
+// jobOf returns the task of an event, or nil. Downstream events are matched by trace ID, and all others by execution
+// ID. An effect that belongs to no task is added to t.strays, which fails the run.
 func (t *tally) jobOf(e event) *job {
 	if e.Service != "downstream" {
 		id, _, _ := strings.Cut(e.Key, "/")

@@ -188,8 +188,8 @@ func (m *model) check(s *state) violation {
 // that a milder one cannot end the search first.
 func (m *model) checks(f violation) bool { return m.wanted == noViolation || m.wanted == f }
 
-// replayIsFutile reports whether a replay is offered as safe, although a worker whose handler matches the claim
-// would neither call nor poll.
+// replayIsFutile reports whether a replay is offered as safe but would achieve nothing: even a worker whose handler
+// matches the claim would skip the call or poll.
 func (m *model) replayIsFutile(of id) bool {
 	futile, known := m.futile[of]
 	if known {

@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// playRepeat signals one of two sleeping duplicates, and repeats the signal after -type-from was set. Two workers then
-// continue the two tasks at the same time.
+// playRepeat starts two sleeping workflows from duplicates of one message, and signals the first. It repeats the signal
+// after -type-from was set, which gives both tasks the same type and key. Two workers then continue the two tasks at
+// the same time.
 func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
 	c.sleeps = true
 	w := c.newWorld(t)
@@ -37,7 +38,8 @@ func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
 	return w.consumedOnce(twinSubject)
 }
 
-// playOverlap sends a signal to a waiting task. Meanwhile a resend starts a second task, and the signal is sent again.
+// playOverlap sends a signal to a waiting task. Meanwhile a duplicate of that task's message starts a second task, and
+// the signal is sent again.
 func (c formerCase) playOverlap(t *testing.T, choose formerChooser) string {
 	w := c.newWorld(t)
 	w.consumptions = map[string]claim.Consumption{}
@@ -51,7 +53,8 @@ func (c formerCase) playOverlap(t *testing.T, choose formerChooser) string {
 	return w.consumedOnce(resendSubject)
 }
 
-// consumedOnce continues the first task and its duplicate. It returns a violation unless exactly one signal was consumed.
+// consumedOnce lets a worker continue both tasks, and returns a violation unless the signal was consumed exactly once.
+// The argument is the Subject of the second task's message.
 func (w *formerWorld) consumedOnce(duplicate string) string {
 	time.Sleep(time.Hour)
 	for _, subject := range []string{duplicate, formerMessage.Subject} {

@@ -309,7 +309,7 @@ func (c formerCase) newWorld(t *testing.T) *formerWorld {
 }
 
 // play runs the worker and another process until both finish, and returns the violated rule or "". The other process
-// is the sender of the signals, or the rival's worker.
+// sends the signals. If c.rival is set, it is instead a second worker that handles a duplicate of the message.
 func (c formerCase) play(t *testing.T, choose formerChooser) string {
 	w := c.newWorld(t)
 	alone, compete := &formerProcess{formerWorld: w}, func(p *formerProcess) { p.sendSignals(formerSignals[c.early:]) }

@@ -158,7 +158,8 @@ func (m *model) applyFinding(t *state, a examineResult, of id) {
 	}
 }
 
-// operator emits an operator's actions. The operator asserts that nothing was applied only if that is true.
+// operator emits a next state for each action that an operator can take. In a replay, the modelled operator never
+// falsely asserts that nothing was applied.
 func (m *model) operator(s state) {
 	if !s.cancelReturned && s.exec == running {
 		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.cancelClaim)

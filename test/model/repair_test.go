@@ -32,9 +32,9 @@ func (m *model) repairOrResubmit(s state) {
 	m.emit(resubmitted, "another tool resubmits the dead letter", noWorker)
 }
 
-// resolveBarred reports whether a delayed resolve is blocked because a repair came first, as execution.BarRepair
-// ensures. The model blocks it only if the repair keeps the payload's fingerprint, as in rewriting 2.0 as 2. For
-// other repairs, the worker's own check suffices.
+// resolveBarred reports whether a delayed resolve must fail because a repair came first. In the product,
+// execution.BarRepair lets only one of the two succeed. The model applies that rule only to a repair that keeps the
+// payload's fingerprint, such as rewriting 2.0 as 2. For other repairs, the worker's own check suffices.
 func (m *model) resolveBarred(s *state) bool { return m.respells && s.repaired }
 
 // hasRepair reports whether a message of the given run has the repaired payload.

@@ -140,14 +140,15 @@ func (m *flowModel) serves(s *flowState, message flowMessage) bool {
 	return m.existing || message.run == s.run
 }
 
-// outranked reports whether worker w has a message of an earlier run than the claim's. It is false on an existing
-// queue.
+// outranked reports whether worker w must drop its message because the claim is in a later run. It is false on an
+// existing queue, where such a message may continue the claim's run.
 func (m *flowModel) outranked(s *flowState, w int) bool {
 	c := m.claims.get(s.cur.claim)
 	return !m.existing && c != nil && int(s.worker[w].message.run) < c.Run
 }
 
-// checkRead checks the settlement, if any, that worker w chooses after it has read the current claim.
+// checkRead runs after worker w has read the current claim. If w now settles a task queue message of an earlier run, it
+// must complete that message.
 func (m *flowModel) checkRead(s *flowState, w int) {
 	r := m.requests[s.worker[w].node]
 	m.require(s, !m.outranked(s, w) || r.kind != settles || r.action == delivery.Complete, earlierRunActs)

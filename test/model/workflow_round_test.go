@@ -71,7 +71,8 @@ func (wf flowAPI) nextRound() {
 // receivedBefore decodes a round's payload into the values of the signals that the previous round received.
 func receivedBefore(payload string) []string { return strings.Fields(strings.Trim(payload, `"`)) }
 
-// stepIn returns the entry of flowSteps that a name in the claim's journal stands for.
+// stepIn converts a step's name in the claim's journal to its name in flowSteps. They differ only for the second
+// round's "charge", which the model counts as the separate step renew.
 func stepIn(c *claim.Claim, name string) string {
 	if c.Round() > 1 && name == renew.name() {
 		return flowSteps[renew]

@@ -230,8 +230,8 @@ func (cs *claims) disown(v version) version {
 	return version{claim: cs.disowned[v.claim], expired: v.expired}
 }
 
-// seenBy returns version v of the claim as worker w reads it. If w holds the claim, the result has holder 1,
-// whichever worker w is.
+// seenBy returns version v of the claim as worker w reads it. In the result, holder 1 means that w itself holds the
+// claim, whichever of the two workers w is.
 func (cs *claims) seenBy(v version, w int) version {
 	if int(v.holder) != w+1 {
 		return cs.disown(v)

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// successors emits every possible next state. The liveness check follows the first one that needs no fault.
+// successors emits every possible next state. The order matters: the check that a workflow can still finish follows
+// only the first state that needs no fault.
 func (m *flowModel) successors(s flowState) {
 	if c := m.claims.get(s.cur.claim); c != nil && c.Status == claim.StatusInProgress && !c.Released && !s.cur.expired &&
 		(s.cur.holder == 0 || s.worker[s.cur.holder-1].stalled) {

@@ -288,7 +288,8 @@ const (
 
 var flowSteps = [...]string{"charge", "reserve", "ship", "renew", "refund", "release"}
 
-// name returns the step's name in the workflow function. The step renew reuses the name "charge".
+// name returns the step's name in the workflow function. renew stands for the second round's charge, so its name is
+// "charge" too.
 func (s flowStep) name() string {
 	if s == renew {
 		s = charge

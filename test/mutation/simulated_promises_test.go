@@ -6,8 +6,8 @@ import (
 )
 
 // promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so the field
-// "with" names the simulation features to force on. Its simulations run with -healthy, which leaves out the faults of
-// Azure other than those features.
+// "with" names the simulation features to force on. Its simulations run with -healthy, so only those features can
+// inject faults into Azure.
 type promiseMutant struct {
 	mutant
 	with string
@@ -144,8 +144,8 @@ var rareFeatures = map[string]string{
 	"D1": "orchestrator,servicebus-faults", "E6": "command-faults,servicebus-faults", "W1": "claim-faults", "W5": "lookups,killed-holders",
 }
 
-// strictFeatures lists, by check, the simulation features to force on. These checks apply in full only in
-// simulations without faults of Azure.
+// strictFeatures lists, by check, the simulation features to force on. These checks are skipped or relaxed if Azure has
+// faults, so their mutants also run with -healthy.
 var strictFeatures = map[string]string{
 	"CANCEL": "cancels,fan-outs,notifications,unreliable-vendor", "NONE": "go-lists,unreliable-vendor", "PARENT": "fan-outs,unreliable-vendor",
 	"DEADLINE": "long-outage,orchestrator", "MESSAGES": "late-handler,orchestrator", "PAUSED": "long-pause",

@@ -84,8 +84,8 @@ func (r *remote) prepare(ctx context.Context, lanes int) error {
 	return errors.Join(r.delete(r.Database), r.createDatabase(ctx, lanes))
 }
 
-// create records how to delete a resource before it creates it, because a failed request may
-// have been applied.
+// create creates an Azure resource. It first registers the resource for clean-up, because even a failed request may
+// have created it.
 func (r *remote) create(name string, create, remove func(context.Context) error) error {
 	r.creating.RLock()
 	defer r.creating.RUnlock()

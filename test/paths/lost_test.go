@@ -80,9 +80,9 @@ func (s *system) failOver() {
 // rest of a workflow's sleep.
 func (s *system) loseMessage(d time.Duration) { s.loseAndResend(d, body("a")) }
 
-// loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it
-// waits until the task is overdue and sends the payloads as the producer would. Only the last payload may continue
-// the task.
+// loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it waits
+// until the task is overdue and sends each payload as the producer would. It checks that the task stays overdue until
+// the last payload is sent.
 func (s *system) loseAndResend(d time.Duration, payloads ...[]byte) {
 	const overdueAfter = 16 * time.Minute
 	s.failOver()

@@ -370,8 +370,8 @@ func (s *system) signal(order string, approved bool) client.SignalReceipt {
 	return r
 }
 
-// sleepsThrough lets the time d pass while a workflow sleeps. The services run long enough for the reconciler to
-// see the workflow twice, and it must send no message.
+// sleepsThrough lets the time d pass while a workflow sleeps. The services run long enough for the reconciler to see
+// the workflow twice. The reconciler must not resend the task.
 func (s *system) sleepsThrough(order string, d time.Duration) {
 	s.Helper()
 	s.expectWaiting(order, 26*time.Minute, "sleeping")

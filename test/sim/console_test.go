@@ -143,9 +143,10 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 	return letters, nil
 }
 
-// remoteness ranks a task's dead letters in the order in which an operator considers them. Rank 0 describes the
-// task's current state. Rank 1 belongs to another run, or is too old for its claim to be found. Rank 2 is an edit
-// that was rejected, or has a payload that a repair has replaced.
+// remoteness ranks a task's dead letters in the order in which an operator considers them:
+//   - 0: the dead letter describes the task's current state
+//   - 1: it belongs to another run, or is too old for its claim to be found
+//   - 2: its payload is a rejected edit, or has been replaced by a repair
 func (l deadLetter) remoteness() int {
 	switch {
 	case l.NeverRan(), l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn():

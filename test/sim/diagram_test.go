@@ -144,7 +144,8 @@ func TestDiagram_ShowsRejectedWrite(t *testing.T) {
 	})
 }
 
-// The dashboard and taskctl show the trace that the request started and the deliveries continued.
+// The request that submits a task starts a trace, and the task's deliveries continue it. The dashboard and taskctl must
+// show that trace's id.
 func TestDiagram_ShowsTraceOfTheRequest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		recorder := runWithTakeover(w)

@@ -96,8 +96,8 @@ func (s *simulation) checkChain() {
 	}
 }
 
-// sentByStage returns the MessageIds that the producers, counters and approvers sent to their next queue. The map's
-// key is "<role> <correlation id>".
+// sentByStage returns the MessageIds that each kind of process in the feature "chain" has sent to the next queue. The
+// map's key is "<role> <correlation id>", where the role is producer, counter or approver.
 func (s *simulation) sentByStage() map[string]map[string]bool {
 	sent := map[string]map[string]bool{}
 	next := map[string]string{producer: placed, counter: counted, approver: s.plan.taskEntities()[0]}

@@ -201,8 +201,8 @@ func (s *simulation) sharedAt(taskType, state string) time.Time {
 	return time.Time{}
 }
 
-// knows reports whether a worker must have learned of a downstream outage by the time at. stored is when the outage
-// was written to Cosmos DB.
+// knows reports whether a worker must have learned of a downstream outage. The first time is when the outage was
+// written to Cosmos DB, and the second is the moment in question.
 func (s *simulation) knows(worker string, stored, at time.Time) bool {
 	return s.h.lives[worker].started.After(stored) || at.Sub(stored) > defaultPoll+ownSuccess
 }

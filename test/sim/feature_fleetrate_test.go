@@ -15,8 +15,8 @@ const (
 	checkRateWrites = "RATEWRITES" // a worker writes a type's rate-limit item at most once a second
 )
 
-// lastReservation limits the tokens of the shared rate limit that a worker may leave unused when it runs out of tasks.
-// That happens because workers reserve tokens in advance. The value is the time in which the limit grants those tokens.
+// lastReservation is how much of the shared rate limit a worker may waste: two seconds' worth of calls. Workers reserve
+// calls in advance, so a worker that runs out of tasks leaves some of them unused.
 const lastReservation = 2 * second
 
 // tokenLead is the longest time for which an authorised call may still wait for its token of the shared rate

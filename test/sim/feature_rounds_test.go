@@ -138,7 +138,8 @@ func (s *simulation) earlierTrail(task string, run int) trail {
 	return nil
 }
 
-// receivedEarlier reports whether a round that has ended received a signal, or may have ignored it as malformed.
+// receivedEarlier reports whether the workflow received the signal in a round that has since ended. For a malformed
+// signal, it is enough that such a round waited for the signal's name, and so may have ignored it.
 func (s *simulation) receivedEarlier(versions []claimVersion, sent sentSignal) bool {
 	return slices.ContainsFunc(versions, func(v claimVersion) bool {
 		for n, outcome := range v.earlier {

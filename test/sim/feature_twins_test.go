@@ -37,7 +37,8 @@ const twinType = "twin"
 
 var twinSubjects = []string{"twin!", "twin!!", "twin!!!", "twin!!!!"}
 
-// twinProgram is what one twin does: it sleeps, and then waits for a number of signals.
+// twinProgram describes the workflow of a twin, which is one of several tasks with the same key. The workflow sleeps,
+// and then waits for a number of signals.
 type twinProgram struct {
 	Sleep time.Duration
 	Waits int
@@ -143,8 +144,8 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	return 0, nil
 }
 
-// replayTwins replays the safe dead letters of the twins with one name. It leaves them in the dead-letter queue, like
-// an interrupted taskctl.
+// replayTwins replays each dead letter that is safe to replay, among the duplicate tasks (twins) named st.Target. It
+// leaves the dead letters in their queue, like an interrupted taskctl.
 func (s *simulation) replayTwins(st step) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
@@ -178,7 +179,8 @@ func (s *simulation) signalTwins(st step) {
 	}
 }
 
-// signalFirstTwin signals the first twin by the type that it has without -type-from.
+// signalFirstTwin signals only the first of the tasks that share a key, by the message type that its Subject gives. It
+// does nothing once -type-from is set, which gives all those tasks the same type.
 func (s *simulation) signalFirstTwin(st step) {
 	messageType := s.plan.typeOfSubject(twinSubjects[0])
 	c := s.h.claim(standalone.ClaimID(message.Tasks, messageType, s.plan.keyOf(st.Target)))
@@ -206,7 +208,7 @@ func (s *simulation) signalTwin(st step, messageType string, unlisted bool) {
 	requests.all = append(requests.all, r)
 }
 
-// twinState is what the stored claims with a request's key show about the request.
+// twinState describes what became of one signal and of the tasks with its business key, according to their claims.
 type twinState struct {
 	receivers []string // the started claims that have ever had the signal
 	consumers []string // those of them whose workflow function got the signal
@@ -274,8 +276,8 @@ func (d *document) hasSignal(value string) bool {
 	return slices.ContainsFunc(d.Signals, func(s struct{ Value string }) bool { return s.Value == strconv.Quote(value) })
 }
 
-// useOf returns the kind of the journal entry that has consumed or skipped a twin's signal, or "". A twin's signals
-// have one name, so the nth such entry belongs to the nth signal.
+// useOf returns "signal" if the workflow has consumed the signal with this value, "ignored" if it has skipped it, and
+// otherwise "". All signals in this feature have the same name, so the journal lists them in the order of d.Signals.
 func (d *document) useOf(value string) string {
 	uses := slices.DeleteFunc(slices.Clone(d.Workflow.Entries), func(e journalEntry) bool { return e.Kind != "signal" && e.Kind != "ignored" })
 	for i, e := range uses {
@@ -286,8 +288,9 @@ func (d *document) useOf(value string) string {
 	return ""
 }
 
-// mayMissCopy reports whether a sender of a signal could miss that a task has it already. That is so if the task was
-// not in the key index, or if two requests for the signal overlapped.
+// mayMissCopy reports whether a repeated signal is allowed to reach a second task, because its sender could overlook
+// the first. That can happen if two requests for the signal overlapped, or if the first task was not yet in the index
+// that maps business keys to claims.
 func (t *twinRequests) mayMissCopy(value string) bool {
 	for i, r := range t.all {
 		overlaps := func(o twinRequest) bool { return o.value == value && !o.from.After(r.to) && !r.from.After(o.to) }

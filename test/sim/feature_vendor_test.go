@@ -99,8 +99,8 @@ func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	})
 }
 
-// mishap chooses a downstream failure. The failure is over before the operator may assert that nothing was
-// applied.
+// mishap chooses a downstream failure that lasts at most two minutes. An operator must wait longer than that before
+// asserting that nothing was applied, so no delayed effect can follow the assertion.
 func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 	m := mishap{oneOf(c, behaviours...), c.time(2*second, oneOf(c, 20*second, 20*second, 2*time.Minute))}
 	if s.polled && c.oneIn(3) {

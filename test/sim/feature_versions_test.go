@@ -70,8 +70,8 @@ func (t *taskType) inVersion(file string) string {
 	return strings.NewReplacer("name: "+first.name, "name: "+first.name+renamed, ".steps."+first.name, fmt.Sprintf(".steps[%q]", first.name+renamed)).Replace(file)
 }
 
-// renamedInWorkflow returns the next version's name for a workflow's step. It replaces the colon, because a name
-// with a colon appears in the idempotency key only as a hash.
+// renamedInWorkflow returns the next version's name for a workflow's step. It replaces the colon, because a name with a
+// colon is hashed in the idempotency key, and checkIdempotentCall must find the suffix "-v2" there.
 func renamedInWorkflow(name string) string { return strings.Replace(name, ":", ".", 1) + renamed }
 
 // originalName returns a step's name in the first version of its handler, without the suffix "-v2".

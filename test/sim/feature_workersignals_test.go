@@ -114,7 +114,8 @@ func (s *simulation) lacksPresentType(sent sentSignal) bool {
 	return last.Status != "IN_PROGRESS" && !ranSince && (strings.HasPrefix(last.Origin.Type, "urn:message:") || s.plan.claimsLag())
 }
 
-// signaller returns the running or the idle worker of signallingWorker, or nil while worker-1 does not run.
+// signaller returns the worker on which to call Signal: worker-1 or, if idle is set, a worker with the same settings
+// whose Run is never called. It returns nil while worker-1 is down or paused.
 func (s *simulation) signaller(idle bool) *oneeffect.Worker {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -61,8 +61,8 @@ func (c *choice) listIn(form string, steps []vendorStep) *taskType {
 	return t
 }
 
-// conditionalEffects returns the possible effects of a task's steps and compensations. A compensation's item
-// number is the position of the step that it undoes.
+// conditionalEffects returns the possible effects of a task's steps and compensations. Several compensations may call
+// the same endpoint, so each is identified by the position of the step that it undoes.
 func conditionalEffects(p *plan, t *taskSpec) []plannedEffect {
 	all := listEffects(p, t)
 	for n, undo := range p.typeOf(t.ID).Undo {

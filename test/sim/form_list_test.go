@@ -260,7 +260,7 @@ func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idem
 	}))
 }
 
-// call makes one request for each of the step's items, and stops at the first error, as a user's loop would.
+// call makes s.items requests, each for a separate effect. It stops at the first error, as a user's loop would.
 func (s vendorStep) call(ctx context.Context, t goTask) (result vendorResult, err error) {
 	if s.retried {
 		return s.callLikeAnSDK(ctx, t)

@@ -115,8 +115,8 @@ func (c *choice) anyType() string {
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
 }
 
-// shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail. For
-// the statistics, the current feature affects only the tasks that are submitted before the given time.
+// shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail. The
+// time is only for the statistics of feature pairs: tasks submitted before it count as affected by the current feature.
 func (c *choice) shareType(before time.Duration, change func(*taskType)) {
 	name := c.anyType()
 	change(c.plan.Types[name])

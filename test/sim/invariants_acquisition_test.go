@@ -44,9 +44,9 @@ func (i *inspection) claimRead(e *control.Event) {
 	g.readBack = true
 }
 
-// disturbed records that a fault has hit a client. checkUsed then allows the client to leave an acquired claim
-// unused. The exception is a fault in a claim write before the client has read the claim back. That fault may have
-// lost the response to the acquisition, which is the very case that checkUsed tests.
+// disturbed records that a fault has hit a client, which excuses it from working on the claims that it has acquired. A
+// fault in a claim write is no excuse until the client has read the claim back. Such a fault may have lost the response
+// to the acquisition, and checkUsed tests that the worker recovers from exactly that.
 func (i *inspection) disturbed(client, operation string) {
 	for _, s := range i.claims {
 		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {

@@ -154,8 +154,8 @@ const (
 // runsTasks reports whether a process may hold claims.
 func runsTasks(client string) bool { return isWorker(client) || roleOf(client) == approver }
 
-// signalCount returns how many signals the claim has ever stored. An increase shows that a write stored a signal,
-// even if the writer was a worker process that called Worker.Signal.
+// signalCount returns how many signals the claim has ever stored. The checks recognise a signal's write by an increase.
+// The writer's name would not show it, because workers also store signals, through Worker.Signal.
 func (d *document) signalCount() int { return d.Rounds.Removed + len(d.Signals) }
 
 // rests reports whether the claim belongs to a workflow that is waiting or has failed.

@@ -92,7 +92,8 @@ func (i *inspection) message(e *control.Event) {
 	}
 }
 
-// requestFailed records a failed release of a message, after which the receiver abandons it (servicebus/S1).
+// requestFailed records that a client failed to release an unhandled message back to its queue. The receiver then
+// abandons the message (servicebus/S1), so the checks must allow that abandon.
 func (i *inspection) requestFailed(e *control.Event) {
 	if e.Operation == "release" {
 		i.events.unreleased[e.Client+" "+e.Key] = true

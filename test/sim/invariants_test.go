@@ -172,8 +172,8 @@ func (i *inspection) gone(process string) bool {
 	return stopped && seq <= i.now.seq
 }
 
-// jumped reports whether the emulators' clock has jumped within the last period of length ago: forward if ahead is
-// true, and otherwise backward.
+// jumped reports whether the emulators' clock has jumped within the given duration before now. It looks for a forward
+// jump if ahead is true, and otherwise for a backward one.
 func (i *inspection) jumped(ago time.Duration, ahead bool) bool {
 	return slices.ContainsFunc(i.jumps, func(j jump) bool {
 		return (j.by > 0) == ahead && i.now.at.Sub(j.at) <= ago

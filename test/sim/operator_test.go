@@ -131,9 +131,9 @@ type failureSeen struct {
 	decided *resolution // a resolve that was requested, but has not succeeded yet
 }
 
-// maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe
-// to replay, so without a limit its task type would get new messages for ever. While a type gets messages and its
-// circuit breaker is open, its lost tasks are listed as overdue only after 24 hours.
+// maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe to
+// replay, so without a limit its task type would get new messages for ever. If the type's circuit breaker is also open,
+// its lost tasks are then listed as overdue only after 24 hours, too late for the operator to resend them.
 const maxBulkReplays = 12
 
 // round lets the operator inspect and handle every task once. It reports whether any task is unfinished.

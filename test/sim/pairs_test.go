@@ -93,8 +93,8 @@ func canMeet(a, b *feature) bool {
 	return !conflict(both) && len(forms) <= 1 && !keepsOut(a, b) && !keepsOut(b, a)
 }
 
-// keepsOut reports whether a is the feature "four-forms", and b creates or redefines tasks. They never share a
-// task, because "four-forms" compares four tasks that must differ only in how their handler is declared.
+// keepsOut reports whether the first feature is "four-forms" and the second creates or redefines tasks. They never
+// share a task, because "four-forms" compares four tasks that must differ only in how their handler is declared.
 func keepsOut(a, b *feature) bool {
 	return a.name == "four-forms" && b.stage == stageTasks && b.name != holdBack
 }

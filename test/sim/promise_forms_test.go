@@ -14,7 +14,8 @@ const checkForms = "FORMS"
 
 var allForms = []string{goLists, yamlLists, conditionalLists, workflows}
 
-// repeatable lists the downstream behaviours whose result does not depend on the jitter of a backoff.
+// repeatable lists the downstream behaviours to use for tasks whose results are compared with each other. Their result
+// does not depend on the random length of a backoff.
 var repeatable = []behaviour{
 	breaksBefore, throttles, unavailable, forbids, unauthorised, breaksAfter, failsBefore, failsAfter, storesFailure, storesDecline,
 	gatewayFails, gatewayUnavailable, gatewayThrottles, gatewayTimesOut,

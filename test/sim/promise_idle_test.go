@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// checkIdle checks an execution's idleUntil, before which the reconciler skips the execution. It may be set only for
-// a wait that the claim has recorded. A signal must clear it, because the reconciler has to resend the task if the
-// wake-up is lost. checkFinishes covers that recovery.
+// checkIdle names the check of idleUntil, the time until which the reconciler skips an execution. That field may be set
+// only for a wait that the claim has recorded. A signal must clear the field, so that the reconciler resends the task
+// if the wake-up is lost. checkFinishes checks that resend.
 const checkIdle = "IDLE"
 
 func init() {

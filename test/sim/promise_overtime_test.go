@@ -64,8 +64,8 @@ func (s *simulation) observeOvertime(r taskReport) {
 	}
 }
 
-// mayLackMessage reports whether the queue has lost its messages since a task's claim was written. checkFinishes
-// covers such a task.
+// mayLackMessage reports whether the queue has lost its messages since a task's claim was written. Such a task is
+// allowed to wait past its deadline. checkFinishes checks that it recovers.
 func (s *simulation) mayLackMessage(task string) bool {
 	since := s.start
 	if c := s.h.claim(task); c != nil {

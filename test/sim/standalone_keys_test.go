@@ -96,7 +96,8 @@ func TestTypeFrom_AdoptionRepeatsNoProjection(t *testing.T) {
 	})
 }
 
-// filteredSender returns a sender whose connection replaces each amqpvalue.StandIn with the raw AMQP value in it.
+// filteredSender returns a sender that can send a value of any AMQP type. The test wraps the encoded value in a string
+// with amqpvalue.StandIn, and the sender's connection replaces that string with the value.
 func (w *world) filteredSender(queue string) *azservicebus.Sender {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {

@@ -86,9 +86,10 @@ func (s *simulation) drainMessages() {
 	}
 }
 
-// replayQueued reports whether a failed task has an unsettled message that may be its replay. That happens in three
-// cases. In a session, the replay waits behind another task's retry. taskctl sends a replay right after it has
-// failed a claim itself. And an open circuit breaker can postpone a replay while the claim stays FAILED.
+// replayQueued reports whether a failed task has an unsettled message that may be its replay. There are three cases:
+//   - In a session, the replay waits behind another task's retry.
+//   - taskctl has failed the claim itself, and sent the replay right afterwards.
+//   - An open circuit breaker has postponed the replay, and the claim stays FAILED meanwhile.
 func (s *simulation) replayQueued(task string) bool {
 	s.keepEvents()
 	b, c := stateOf[unsettled](s), s.h.claim(s.claimID(task))

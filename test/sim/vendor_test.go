@@ -32,8 +32,8 @@ const (
 	unauthorised behaviour = "vendor: 401"
 )
 
-// These are the JSON responses of a gateway in front of the downstream. With all but the last, the downstream has
-// not yet looked up the request's idempotency key.
+// These are the JSON responses of a gateway in front of the downstream. Only gatewayTimesOut lets the request through.
+// The others occur before the idempotency key is looked up, so they can also hit a repeated request.
 const (
 	gatewayFails       behaviour = "gateway: 502"
 	gatewayUnavailable behaviour = "gateway: 503"
@@ -464,7 +464,8 @@ func (v *vendor) shows(task, step string, item int) bool {
 	return slices.ContainsFunc(v.entries(task), func(e ledgerEntry) bool { return e.step == step && e.item == item && !e.visible.After(time.Now()) })
 }
 
-// missing returns the items of a step for which an operator finds no effect.
+// missing returns the indexes of the step's effects that an operator would not find in the downstream now. A step has
+// step.items effects.
 func (v *vendor) missing(task string, step vendorStep) (items []int) {
 	for item := range step.items {
 		if !v.shows(task, step.name, item) {
@@ -474,7 +475,7 @@ func (v *vendor) missing(task string, step vendorStep) (items []int) {
 	return items
 }
 
-// finishByHand applies the missing items of a step, as an operator does in the downstream's portal.
+// finishByHand applies the effects that a step still lacks, as an operator does in the downstream's portal.
 func (v *vendor) finishByHand(task string, step vendorStep) {
 	items := v.missing(task, step)
 	v.mu.Lock()
