@@ -90,7 +90,7 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 	defer done()
 	setup, _ := op.WorkflowSetup()
 	if several && setup.TypeFrom != standalone.NoType { // the claims may be for different types of message
-		return findErr
+		return command.Failed(noClaim.Err, "add the message's type as --message-type, or "+noClaim.Next)
 	}
 	// If no claim has this key and message type, search for a task that started before the workers were given
 	// -type-from. Its claim is under another message type.

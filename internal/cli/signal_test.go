@@ -144,7 +144,7 @@ func TestSignal_FindsAFormerTaskByItsPresentType(t *testing.T) {
 	for _, subject := range []string{"old", "older"} {
 		s.expect(t, `smoke --queue=orders --message={"id":8,"kind":"new"} --subject=`+subject, command.ExitOK, "up to a wait")
 	}
-	s.expect(t, "signal 8 approval --queue=orders", command.ExitFailed, "has several claims")
+	s.expect(t, "signal 8 approval --queue=orders", command.ExitFailed, "type as --message-type, or pass a claim id")
 	stop()
 	stop = startShipping(t, s, "w2", &countedShip{}, deploy(".body.kind"))
 	s.expect(t, "signal 7 approval --queue=orders --message-type=other", command.ExitFailed, "pass --early")

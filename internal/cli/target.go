@@ -313,7 +313,7 @@ func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *s
 func (t *target) explain(err error) error {
 	selection, isSelection := errors.AsType[standalone.SelectionError](err)
 	queue, isQueue := errors.AsType[standalone.QueueError](err)
-	_, isAmbiguous := errors.AsType[standalone.AmbiguousError](err)
+	ambiguous, isAmbiguous := errors.AsType[standalone.AmbiguousError](err)
 	_, explained := errors.AsType[*command.Error](err)
 	_, isRemoval := errors.AsType[standalone.RemovalError](err)
 	_, unread := errors.AsType[standalone.UnreadError](err)
@@ -333,6 +333,8 @@ func (t *target) explain(err error) error {
 		return command.Usage(errors.New("--payload applies to one dead letter"), t.wording("pass one key, or one ID as --sequence", "pass one value from the ID column of "+t.listCommand()))
 	case isSelection && selection.AnotherRun:
 		return command.Failed(err, "check the downstream for the last run, and pass its ID "+t.wording("as --sequence: see ", "from ")+t.listCommand())
+	case ambiguous.Conflict:
+		return command.Failed(err, "pass each one that you mean as --sequence ID; the later payload has the reason IdempotencyKeyReused in "+t.listCommand())
 	case isAmbiguous:
 		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
 	case isSelection && selection.Run > 0:

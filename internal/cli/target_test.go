@@ -98,7 +98,7 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters replay 3 --run=1 --assert-not-applied --replay-settle=0s --dry-run" + shop, command.ExitOK, "DETAIL 2 3 ship OutcomeUnknown would be replayed"},
 		{"dead-letters replay --all --through=3 --reason=r" + shop, command.ExitUsage, "only to the orchestrator's task queue"},
 		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the key "3", but different payloads`},
-		{"dead-letters discard 3 --reason=r" + shop, command.ExitFailed, "pass the one that you mean as --sequence ID"},
+		{"dead-letters discard 3 --reason=r" + shop, command.ExitFailed, "pass each one that you mean as --sequence ID; the later"},
 		{"dead-letters discard --key=3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
 		{"dead-letters discard " + standalone.ClaimID("shop", "ship", "3") + " --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
 		{"resolve both" + resolve + shop, command.ExitFailed, `5, 6 have the key "both", but are not one task`},
