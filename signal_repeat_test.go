@@ -8,6 +8,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/diagram"
+	"oneeffect/internal/standalone"
 )
 
 // signalType sends the signal "cancel" with the idempotency key "e1" to the task with a message type.
@@ -110,4 +111,21 @@ func TestSignal_IsConsumedAfterItsRecordHasFailed(t *testing.T) {
 			r.expect("", " = too dear")
 		})
 	}
+}
+
+func TestSignal_RepeatPassesATaskThatFailedWithoutConsumingIt(t *testing.T) {
+	withRenewals(t, func(r *renewals) {
+		r.awaitCancel(standalone.ClaimID("in", "order 7", "7"))
+		r.deploy("t", "")
+		r.signalType("", "order 7")
+		r.startWithSubject("order 7", `{}`)
+		r.deploy("t", "none")
+		r.signalType("none", "t") // succeeds, because the only task has the signal
+		r.startWithSubject("resend", `{}`)
+		r.signalType("none", "t")
+		time.Sleep(2 * time.Minute)
+		if result := r.claim("").Result; result == nil || result.Ref != "too dear" {
+			r.t.Errorf("the resend has the result %v", result)
+		}
+	})
 }

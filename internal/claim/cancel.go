@@ -52,16 +52,16 @@ var ErrLeased = errors.New("a worker holds the claim")
 
 // Supersede cancels a task because a resend of its message has completed under another claim id (worker/W8). The
 // parameter "by" is that id, which the cancelled claim's warning names. The task is then no longer listed as waiting or
-// overdue. repair is set if the task's message has an edited payload.
+// overdue.
 //
 // Supersede returns the cancelled claim. It returns nil, and changes nothing, if the task must run to its end (see
 // mustFinish).
-func (m *Manager) Supersede(ctx context.Context, id, by string, repair bool) (*Claim, error) {
+func (m *Manager) Supersede(ctx context.Context, id, by string) (*Claim, error) {
 	c, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
 		switch {
 		case current == nil:
 			return Claim{}, false, message.ErrNotFound
-		case current.Stopped(), current.mustFinish(repair):
+		case current.Stopped(), current.mustFinish():
 			return *current, false, nil
 		case current.leased(age, m.Policy):
 			return Claim{}, false, ErrLeased
@@ -83,11 +83,10 @@ func (m *Manager) Supersede(ctx context.Context, id, by string, repair bool) (*C
 }
 
 // mustFinish reports whether a task must continue although its duplicate has completed. It must if it has started its
-// compensations, or has accepted a signal, such as a request for a refund. Signals do not count if the task has failed
-// and would start again from its first step, because that would only repeat the duplicate's effects.
-func (c *Claim) mustFinish(repair bool) bool {
-	afresh := c.Status == StatusFailed && (repair || c.Effect() == journal.EffectNone)
-	return c.Workflow != nil && c.Workflow.Undoing != "" || c.SignalCount() > 0 && !afresh
+// compensations, or has accepted a signal, such as a request for a refund. Signals do not count if the task has failed,
+// because an operator's replay must not repeat the duplicate's effects.
+func (c *Claim) mustFinish() bool {
+	return c.Workflow != nil && c.Workflow.Undoing != "" || c.SignalCount() > 0 && c.Status != StatusFailed
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its

@@ -200,10 +200,17 @@ func (l *locator) useFullKey(ctx context.Context) error {
 	return l.survey(ctx)
 }
 
-// receiver returns the started task whose claim already contains s, or nil.
+// receiver returns the started task whose claim already contains s, or nil. While another task is running, a task that
+// has failed without consuming s does not count, because it may never be replayed.
 func (l *locator) receiver(s journal.Signal) *claim.Stored {
-	if i := slices.IndexFunc(l.tasks, func(f Found) bool { return f.Claim.Claim.FindSignal(s.ID) != nil }); i >= 0 {
-		return l.tasks[i].Claim
+	running := slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
+	for _, f := range l.tasks {
+		c := &f.Claim.Claim
+		stored := c.FindSignal(s.ID)
+		if stored == nil || running && c.Status == claim.StatusFailed && slices.Contains(c.Unconsumed(), *stored) {
+			continue
+		}
+		return f.Claim
 	}
 	return nil
 }

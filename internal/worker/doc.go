@@ -46,7 +46,7 @@
 //	W8  If a message has a claim under a former id, which an earlier release or configuration
 //	    derived, the task continues under that claim's id and key. If a resend has completed under
 //	    the present id, the former claim is cancelled instead, unless it has started its compensations,
-//	    or has accepted a signal and would not start afresh. A former claim that records no work gives
+//	    or has accepted a signal and has not failed. A former claim that records no work gives
 //	    way to a claim with the present id and the same payload.
 //	W9  On an existing queue, no task starts after its message has expired. The task's claim stays
 //	    open for a resend or a replay. A task that has or may have an effect continues.

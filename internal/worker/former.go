@@ -78,7 +78,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 			return true, err
 		}
 		if completed {
-			closed, err := a.Claims.Supersede(ctx, former.ID, t.ExecutionID, t.Repair != nil)
+			closed, err := a.Claims.Supersede(ctx, former.ID, t.ExecutionID)
 			if closed != nil && stored.Status != claim.StatusCancelled {
 				a.Log.LogAttrs(ctx, slog.LevelWarn, "task cancelled: a resend has completed it", slog.String("task", former.ID), slog.String("type", t.Type),
 					slog.String("effect", closed.Effect()), slog.String("resend", t.ExecutionID))

@@ -40,7 +40,7 @@ var roundHistoryMutants = []promiseMutant{
 	}, "twins"},
 	{mutant{
 		invariants: only + "TWINS", description: "a repeated signal reaches a second task with its key", file: "standalone/operator_address.go",
-		original: `return f.Claim.Claim.FindSignal(s.ID) != nil }); i >= 0 {`, replacement: `return false }); i >= 0 {`,
+		original: `if stored == nil || running &&`, replacement: `if true || running &&`,
 	}, "twins"},
 	{mutant{
 		invariants: only + "TWINS", description: "two tasks consume their copies of one signal", file: "worker/workflow_consume.go",

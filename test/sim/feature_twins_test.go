@@ -42,7 +42,7 @@ var twinSubjects = []string{"twin!", "twin!!", "twin!!!", "twin!!!!"}
 type twinProgram struct {
 	Sleep time.Duration
 	Waits int
-	Fails bool // it fails after its waits, without an effect
+	Fails bool // it fails after its waits
 	Undo  bool // the twin fails instead, and its compensation fails until the simulation has run for Sleep
 }
 
@@ -132,6 +132,11 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	if program.Undo {
 		return 0, s.undoTwin(wf, s.start.Add(program.Sleep))
 	}
+	if program.Fails && program.Waits == 1 { // the others fail without an effect
+		if err := chargeTwin(wf); err != nil {
+			return 0, err
+		}
+	}
 	wf.Sleep("first", program.Sleep)
 	for range program.Waits {
 		if _, err := oneeffect.WaitForSignal[string](wf, "go", 2*time.Minute); err != nil && !errors.Is(err, oneeffect.ErrSignalTimeout) {
@@ -159,12 +164,16 @@ func (s *simulation) replayTwins(st step) {
 	}
 }
 
+func chargeTwin(wf *oneeffect.Workflow[twinPayload]) error {
+	_, err := oneeffect.RunStep(wf, "charge", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[twinPayload]) (int, error) { return 0, nil })
+	return err
+}
+
 func (s *simulation) undoTwin(wf *oneeffect.Workflow[twinPayload], possible time.Time) error {
-	day := oneeffect.Idempotent(24 * time.Hour)
-	if _, err := oneeffect.RunStep(wf, "charge", day, func(context.Context, oneeffect.Task[twinPayload]) (int, error) { return 0, nil }); err != nil {
+	if err := chargeTwin(wf); err != nil {
 		return err
 	}
-	wf.Compensate("refund", day, func(context.Context, oneeffect.Task[twinPayload]) error {
+	wf.Compensate("refund", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[twinPayload]) error {
 		if time.Now().Before(possible) {
 			return errors.New("not yet")
 		}
@@ -210,15 +219,17 @@ func (s *simulation) signalTwin(st step, messageType string, unlisted bool) {
 
 // twinState describes what became of one signal and of the tasks with its business key, according to their claims.
 type twinState struct {
-	receivers []string // the started claims that have ever had the signal
-	consumers []string // those of them whose workflow function got the signal
-	skipped   bool     // a workflow has skipped the signal
-	kept      bool     // a placeholder still has the signal at the end
-	ranLater  bool     // a worker acquired one of the claims after the request
-	running   bool     // a task with the signal's type and key was in progress throughout the request
-	stranded  bool     // a task is still unfinished at the end, although a resend has completed
-	restarted bool     // a task that had failed without an effect ran again, although a resend had completed
-	abandoned bool     // a task was cancelled after its compensations had started
+	receivers []string  // the started claims that have ever had the signal
+	consumers []string  // those of them whose workflow function got the signal
+	skipped   bool      // a workflow has skipped the signal
+	kept      bool      // a placeholder still has the signal at the end
+	ranLater  bool      // a worker acquired one of the claims after the request
+	running   bool      // a task with the signal's type and key was in progress throughout the request
+	stranded  bool      // a task is still unfinished at the end, although a resend has completed
+	restarted bool      // a task that had failed ran again, although a resend had completed
+	failedAt  time.Time // when a task first failed without having consumed the signal that it had
+	waiting   bool      // like running, and the task had already waited for a signal
+	abandoned bool      // a task was cancelled after its compensations had started
 }
 
 func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
@@ -251,6 +262,9 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			if use == "signal" && !slices.Contains(state.consumers, v.id) {
 				state.consumers = append(state.consumers, v.id)
 			}
+			if v.doc.Status == "FAILED" && use == "" && v.doc.hasSignal(r.value) && state.failedAt.IsZero() {
+				state.failedAt = c.at
+			}
 			state.skipped = state.skipped || use == "ignored"
 			state.abandoned = state.abandoned || v.doc.Status == "CANCELLED" && v.doc.Workflow.Undoing != ""
 			state.ranLater = state.ranLater || (r.toAll || v.id == r.addressed) && c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
@@ -265,6 +279,7 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 	_, replaced := running[present]
 	for id, is := range running {
 		state.running = state.running || is && (id == present || !replaced || waited[id])
+		state.waiting = state.waiting || is && waited[id] && !slices.Contains(state.receivers, id)
 		state.stranded = state.stranded || last[id].Status == "IN_PROGRESS" && last[id].Released && last[present] != nil && last[present].Status == "COMPLETED"
 	}
 	addressed := last[r.addressed]
@@ -321,12 +336,15 @@ func (s *simulation) checkTwins() {
 	requests := stateOf[twinRequests](s)
 	for _, r := range requests.all {
 		state := s.twinStateOf(r)
-		s.expect(checkTwins, len(state.receivers) <= 1 || requests.mayMissCopy(r.value), "%s has reached the tasks %v", r.value, state.receivers)
+		s.expect(checkTwins, len(state.receivers) <= 1 || requests.mayMissCopy(r.value) || !state.failedAt.IsZero(), "%s has reached the tasks %v", r.value, state.receivers)
 		s.expect(checkTwins, len(state.consumers) <= 1, "%s was consumed by the tasks %v", r.value, state.consumers)
 		s.expect(checkTwins, !state.skipped || len(state.consumers) > 0 || s.lostMessageOf(r.name), "%s was skipped, although no task has consumed it", r.value)
 		s.expect(checkTwins, !state.stranded || s.lostMessageOf(r.name), "a task with the key %s never finishes", r.key)
 		s.expect(checkTwins, !state.abandoned, "a task with the key %s was cancelled during its compensations", r.key)
 		s.expect(checkTwins, !state.restarted, "a failed task with the key %s ran again after its resend had completed", r.key)
+		if r.err == nil && r.toAll && state.waiting && !state.failedAt.IsZero() && state.failedAt.Before(r.from) {
+			s.expect(checkTwins, len(state.receivers) > 1, "the repeat of %s stays with a failed task, although another one is running", r.value)
+		}
 		if r.err == nil {
 			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)
 		} else if r.toAll && errors.Is(r.err, oneeffect.ErrSignalRejected) {
