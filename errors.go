@@ -53,9 +53,13 @@ const (
 	ClassRetryAfter Class = "retry-after" // not applied, and a retry may succeed
 )
 
-// ClassOf returns the class of a handler's error: [ClassUnknown] for a plain error, and [ClassPermanent] for a
-// [*StepError]. The worker also observes the requests that the handler sends through [Worker.HTTPClient]. If they show
-// that the call may have been applied, the effect is unknown whatever the class; see [Permanent].
+// ClassOf returns what a handler's error states about the effect of its call. If err is or wraps a [*CallError], the
+// result is that error's class. Otherwise it is [ClassPermanent] for a [*StepError], "" for nil, and [ClassUnknown] for
+// any other error.
+//
+// ClassOf inspects only err, but the worker also observes the requests that the handler sends through
+// [Worker.HTTPClient]. If one may have been applied, for example because it got no response, the worker treats the
+// effect as unknown even if the class means "not applied"; see [Permanent].
 func ClassOf(err error) Class {
 	if err == nil {
 		return ""

@@ -21,9 +21,12 @@ import (
 //
 // Any process that finds MovingTo set finishes the move.
 
-// MoveSignals moves a placeholder's signals to another claim. The parameters "from" and "to" are their claim ids. If a
-// move to a different target has already started, it finishes that move first. Signals that the target cannot store
-// stay in the placeholder. Repeating the call is harmless.
+// MoveSignals gives a task the signals that were stored for it under another claim id. "from" is the id of the
+// placeholder, a claim that only stores signals. "to" is the id of the target claim. Signals that the target cannot
+// store stay in the placeholder. Repeating the call is harmless.
+//
+// If a move to a different claim has already started, MoveSignals finishes that move first, so that claim may get all
+// the signals.
 func (m *Manager) MoveSignals(ctx context.Context, from, to string) error {
 	if from == to {
 		return nil

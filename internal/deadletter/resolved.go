@@ -67,7 +67,8 @@ func WhyResolvedSteps(c *claim.Claim) string {
 	return strings.Join(advice, "; ")
 }
 
-// withResolvedSteps appends the warning from WhyResolvedSteps, if there is one, to the given advice.
+// withResolvedSteps appends the warning from WhyResolvedSteps, if there is one, to the given advice. The warning
+// concerns the steps of a failed workflow that an operator has resolved.
 func withResolvedSteps(why string, c *claim.Claim) string {
 	if more := WhyResolvedSteps(c); more != "" {
 		return why + "; " + more

@@ -317,8 +317,9 @@ func (s *story) nextFence(i int) int64 {
 }
 
 // failed draws an attempt that ended in a failure. Either its own worker recorded the failure, or another process found
-// the claim abandoned and did so. That process raises the fencing token, so failed recognises the second case by a gap
-// between this attempt's token and the next.
+// the claim abandoned and did so. That process raises the fencing token, which leaves a gap between this attempt's
+// token and the next. Despite a gap, the failure is drawn as the worker's own if the execution's history records it
+// with this attempt's token, or if the attempt's last call has an error.
 func (s *story) failed(w who, i int, recorded bool) {
 	m := s.t.Entries[i]
 	reason := strings.TrimPrefix(m.End, claim.EndFailed)

@@ -113,8 +113,9 @@ func TestJoin_ReplayedChildRecoversParent(t *testing.T) {
 	}
 }
 
-// A parent execution finishes once (execution/E1). Its final state is the same whether the children's results are
-// recorded after reading the parent (Join) or without a read (FirstJoin).
+// A child's result can be recorded in its parent execution in two ways. Join needs the parent to be read first.
+// FirstJoin needs no read, and Conclude derives the parent's status afterwards. Both ways must give the same final
+// state, apart from the history. The parent must finish only once, after its last child (execution/E1).
 func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) {
 	for _, ends := range [][]execution.Status{{execution.Completed, execution.Completed}, {execution.Failed, execution.Completed}, {execution.Completed, execution.Failed}} {
 		seen, unseen := newParent(t, 2), newParent(t, 2)

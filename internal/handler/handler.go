@@ -203,7 +203,8 @@ func (h Handler) WithDefaults() *Handler {
 	return &h
 }
 
-// WithDefaults fills the unset fields. The argument is false for a handler that never retries a failed call.
+// WithDefaults fills the unset fields. If the argument is false, Attempts defaults to 1, so the first failure that
+// counts towards the retry limit is final.
 func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 	r.Implied = r.Implied || !retries && r.Attempts == 0
 	r.Attempts, r.BackoffMin, r.BackoffMax = message.RetryDefaults(retries, r.Attempts, r.BackoffMin, r.BackoffMax)

@@ -11,8 +11,8 @@ import (
 )
 
 // assertFallbackIsBounded evaluates an expression as if gojq's internals were unusable (see fallback.go). It checks
-// that all allocations, including garbage, stay within MaxWithInput. The evaluation must either stop at a limit or have
-// the same result as a normal one.
+// that all allocations, including garbage, stay within MaxWithInput. The evaluation must either stop at the fallback's
+// limit or have the same result as a normal one.
 func assertFallbackIsBounded(t *testing.T, source, input string) (limited bool) {
 	t.Helper()
 	e := mustCompile(t, source)

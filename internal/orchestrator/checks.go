@@ -163,8 +163,8 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 }
 
 // checkClaim examines the claim of a running execution with claim.Examine, which may mark the claim FAILED. If the
-// claim is then COMPLETED or FAILED, checkClaim finishes the execution with that result. deadLetter is the reason of
-// the dead letter that prompted the check, or "".
+// claim is then COMPLETED or FAILED, checkClaim finishes the execution with that result. The failure of an earlier run
+// does not count. deadLetter is the reason of the dead letter that prompted the check, or "".
 func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, deadLetter string) (claim.Finding, claim.Claim, error) {
 	e := current.Execution
 	if current.At.IsZero() {

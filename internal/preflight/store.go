@@ -443,8 +443,8 @@ func session(ctx context.Context, s *store) (string, bool, error) {
 	return fmt.Sprintf("values %d and %d; new token: %t", one.Value, two.Value, risen), one.Value == 1 && two.Value == 2 && risen, nil
 }
 
-// clockSkew is the tolerance when the clock probe compares Cosmos DB's timestamps (_ts and the Date header). It covers
-// the clock difference between a gateway and a replica, plus the response time.
+// clockSkew is the tolerance when a probe compares Cosmos DB's timestamps (_ts and the Date header). It covers the
+// clock difference between a gateway and a replica, plus the response time.
 const clockSkew = 5 * time.Second
 
 func clock(ctx context.Context, s *store) (string, bool, error) {

@@ -11,8 +11,10 @@ import (
 // is written for a Former, but if its receipt already exists, the message is not applied again (receipt/R12).
 type Former struct {
 	Event
-	// SameKey is true if no unrelated event can have this former Key. A receipt with other content is then a
-	// conflict. SameKey is false if an earlier release misread the key, so that unrelated events may share it.
+	// SameKey decides what a receipt under the former Key means if its content differs from this event's. If true, the
+	// key identifies this event alone, so the receipt is a conflict. If false, the receipt is ignored. It is false, for
+	// example, if an earlier release misread the key, so that unrelated events may share it. A receipt with the same
+	// content makes the message a duplicate in both cases.
 	SameKey bool
 }
 

@@ -188,8 +188,9 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	t := worker.Task{
 		Task: message.Task{
 			ExecutionID: ClaimID(c.options.Consumer, m.messageType, key), Type: m.route, Payload: m.payload,
-			// The deadline is as late as possible. With an earlier one, messages that have been queued for a
-			// long time would fail at their first 429.
+			// After Deadline, a 429 or an outage fails the task instead of postponing it. Time in the queue counts too,
+			// so with a short deadline, a message from a long backlog would fail at its first 429. Deadline is
+			// therefore as late as possible: NotAfter, the last time at which the message may run.
 			Deadline: notAfter, NotAfter: notAfter,
 		},
 		Source:      claim.ExistingQueue,

@@ -129,7 +129,8 @@ func (a *attempt) close() {
 }
 
 // record applies d, the decision to complete the task, fail it or wait, to the claim, even during shutdown. It then
-// closes the lease. If another worker has taken over, it returns the state of that worker's claim.
+// closes the lease, unless a signal has just arrived for the wait, so that the workflow continues. If another worker
+// has taken over, it returns the state of that worker's claim.
 func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.State, err error) {
 	defer func() {
 		if state.Kind != claim.Acquired {

@@ -38,8 +38,12 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	return proceed
 }
 
-// complete returns the decision to complete the task with o, the result of the workflow function. If the journal
-// records further steps or waits, the function has changed, and complete reports that mismatch instead.
+// complete handles a workflow function that has returned successfully. It returns the decision to complete the task
+// with o, the function's result.
+//
+// The journal may show that the function went further in an earlier attempt, to another step, wait or compensation. Its
+// code must then have changed. In that case, complete records the mismatch and returns a decision to wait (see
+// awaitOtherCode).
 func (f *flow) complete(o handler.Outcome) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d

@@ -155,8 +155,8 @@ func (m *model) hold(t *state, w int, of id, fresh bool) {
 	slot.phase, slot.op, slot.view, slot.fresh, slot.fence = holding, noOp, of, fresh, m.records.list[of].fence
 }
 
-// conclude chooses what worker w does if it has not acquired the claim: publish the stored result, settle the message
-// or schedule a retry.
+// conclude chooses what worker w does when it holds no lease, whether it has not acquired the claim or its attempt is
+// over. It publishes the stored result, settles the message or schedules a retry.
 func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 	slot := &t.slot[w]
 	slot.view, slot.trust = of, false
