@@ -32,7 +32,7 @@ type fileReport struct {
 	app      *app
 	progress *progress
 	printIDs bool
-	byText   int             // rows that an earlier taskctl submitted, under a key derived from their text
+	byText   int             // rows already submitted by taskctl 0.2.0 or older, which derived a row's key from its exact text
 	seen     map[string]bool // the execution ids of the rows so far
 	messages []*repeatedMessage
 }

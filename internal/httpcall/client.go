@@ -108,8 +108,8 @@ func NewPool(concurrency int) *http.Transport {
 	}
 }
 
-// Unpooled returns a copy of an *http.Transport that opens a connection per request, and
-// any other transport unchanged. It uses HTTP/1, because HTTP/2 connections are shared.
+// Unpooled copies base, and makes the copy open a new connection for each request. The copy uses HTTP/1, because
+// HTTP/2 connections are shared. If base is not an *http.Transport, it is returned unchanged.
 func Unpooled(base http.RoundTripper) http.RoundTripper {
 	t, ok := base.(*http.Transport)
 	if !ok {

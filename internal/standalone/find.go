@@ -147,8 +147,8 @@ func receiptKey(setup registry.Setup, f Found) string {
 	return scopedKey(f.Type, f.Key)
 }
 
-// findReceipts returns the receipts of the keys in byKey. If a receipt records that an operator's repair replaced
-// its event, findReceipts also returns the receipt of that repair, which may have another key.
+// findReceipts returns the receipts of the keys in byKey. An operator may have repaired a rejected event, which can
+// change its key. findReceipts then also returns the receipt of the repaired event.
 func findReceipts(ctx context.Context, store FindStore, container string, byKey map[string]Found) (found []Found, err error) {
 	all, matches := newReceipts(), map[place]Found{}
 	for key, f := range maps.Clone(byKey) {

@@ -119,8 +119,8 @@ func runWithFencedOwner(w *world) {
 	synctest.Wait()
 }
 
-// The write of a worker whose claim was taken over is rejected (claim/C4). The worker reports that in the event
-// that it publishes anyway, so the diagram can show the rejection without an extra write.
+// The write of a worker whose claim was taken over is rejected (claim/C4). The worker adds the rejection to its
+// usual completion event, so the diagram can show it without an extra write.
 func TestDiagram_ShowsRejectedWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		runWithFencedOwner(w)
