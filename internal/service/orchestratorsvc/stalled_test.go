@@ -93,6 +93,10 @@ func TestDeadLetters_NameAnUnavailableBrokerInTime(t *testing.T) {
 						t.Errorf("%s after %v: %d %s", path, took, w.Code, w.Body)
 					}
 				}
+				// If a link closes during a call, the SDK may leave its token renewal running. That goroutine exits at its
+				// next renewal after the client has closed, so let a token's lifetime pass before the check for leaks.
+				f.Close()
+				time.Sleep(2 * time.Hour)
 			})
 		})
 	}
