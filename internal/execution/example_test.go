@@ -48,6 +48,6 @@ func ExampleReplay() {
 	}
 	// Output:
 	// refusal - the downstream call may have succeeded (OutcomeUnknown). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true
-	// refusal - it failed with OutcomeUnknown, and its last call may still take effect: replay after 2026-03-01T12:21:00Z
+	// refusal - it failed with OutcomeUnknown, and its last call may still take effect: replay after 2026-03-01T12:21:00Z, if a new check of the downstream then finds no effect
 	// transition - replayed, asserting that nothing was applied - run 2
 }

@@ -88,7 +88,7 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 		return Change{}, Refusal, NeedsAssertion(current.Failure.Reason)
 	case (asserted || current.Uncertain()) && now.Before(current.SettledAt(inFlight)):
 		// An operator's assertion that nothing was applied cannot cover a call that is still in flight.
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", current.Failure.Reason, current.SettledAt(inFlight).Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s, if a new check of the downstream then finds no effect", current.Failure.Reason, current.SettledAt(inFlight).Format(time.RFC3339))
 	}
 	deadline := current.nextDeadline(now)
 	run := current.Run + 1
