@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"oneeffect/client"
@@ -120,10 +121,17 @@ func (a *app) runSmoke(ctx context.Context, downstream string, timeout time.Dura
 func (a *app) awaitSmoke(ctx context.Context, id string, timeout time.Duration) error {
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	explainAt := time.Now().Add(timeout / 20)
+	explain := sync.OnceFunc(func() {
+		fmt.Fprintf(a.Stderr, "waiting up to %v for a worker of the orchestrator to complete %s; to check a worker on an existing queue instead, pass --standalone\n", timeout, id)
+	})
 	for {
 		e, err := a.read(ctx, id)
 		if err != nil || e.Status == execution.Completed {
 			return err
+		}
+		if e.EndedAt.IsZero() && !time.Now().Before(explainAt) {
+			explain()
 		}
 		if !e.EndedAt.IsZero() || message.Pause(wait, smokePoll) != nil {
 			return command.Failed(fmt.Errorf("execution %s did not complete: it is %s", id, e.Status),
