@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,9 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
-	"oneeffect/internal/telemetry"
 )
 
 // resendAdvice is the fix for an overdue claim, whose message seems to be lost.
@@ -69,30 +66,6 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 func adviceIfHeld(ctx context.Context, db *cosmos.Database, source standalone.Source, c *claim.Claim) string {
 	states, _ := db.Types().States(ctx) // after an error, the caller's usual advice applies
 	return api.AdviceIfHeld(states, source.Entity(), c.TaskType)
-}
-
-// peekTimeout limits the search for a claim's dead letter. The result only refines the advice that taskctl prints.
-const peekTimeout = 10 * time.Second
-
-// lacksDeadLetter reports whether a search of the source has shown that a claim has no dead letter.
-func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *standalone.Operator, c *claim.Claim) bool {
-	_, localStore := process.OnLoopback(a.Endpoint)
-	// Do not search a local Service Bus (the default) for a claim from a remote Cosmos DB: they belong to different
-	// deployments.
-	if _, localBus := process.OnLoopback(a.BrokerHost()); localBus && !localStore {
-		return false
-	}
-	bus, err := a.OpenBus(telemetry.Providers{})
-	if err != nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
-	defer cancel()
-	defer func() { _ = bus.Close(ctx) }() // an error is harmless, because the client has only peeked
-	op.Consumer, op.Bus, op.Claims, op.Records, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), db.Finder(), a.StoreLimit
-	_, err = op.IDsOf(ctx, []string{c.ID}, standalone.Pick{All: true})
-	missing, ok := errors.AsType[standalone.SelectionError](err)
-	return ok && !missing.AnotherRun
 }
 
 // overdueView is the JSON form of an overdue claim, whose message seems to be lost.

@@ -54,11 +54,15 @@ func (l *letters) withOperator(ctx context.Context, outcomeHeader string, use fu
 }
 
 func (l *letters) listMessages(ctx context.Context, causes bool) error {
-	return l.withOperator(ctx, "VERDICT", func(op *standalone.Operator, selection standalone.Selection, out *messageStream) error {
+	read, unhandled := 0, 0
+	err := l.withOperator(ctx, "VERDICT", func(op *standalone.Operator, selection standalone.Selection, out *messageStream) error {
 		out.header = append(out.header, "PAYLOAD")
-		groups, read := deadletter.Groups{Filter: l.filter}, 0
+		groups := deadletter.Groups{Filter: l.filter}
 		err := op.Each(ctx, selection, func(m deadletter.Message) error {
 			read++
+			if m.Reason == message.UnknownTaskType && m.Verdict == deadletter.Inert {
+				unhandled++
+			}
 			if out.line.bar(read, 0, ""); causes {
 				groups.Add(m.Dead, m.Type())
 				return nil
@@ -74,6 +78,16 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 		}
 		return err
 	})
+	switch {
+	case err != nil, l.alias:
+	case unhandled > 0:
+		l.app.printNext([]string{fmt.Sprintf("%d had no handler; to run those of a type, once the workers handle it: %s", unhandled,
+			commandLine("dead-letters replay", nil, l.flags(), "--type TYPE --failure "+message.UnknownTaskType, "--verdict "+deadletter.Inert, reasonFlag))})
+	case read == 0 && l.filter.Key != "":
+		l.app.printNext([]string{"a message that no worker could read may have no key; to list those: " +
+			commandLine("dead-letters list", nil, l.flags(), "--failure "+message.InvalidMessage)})
+	}
+	return err
 }
 
 // messageIDs returns the IDs of the dead letters that --sequence or the arguments name. If a key has several
@@ -116,6 +130,12 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
 	}
 	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
+		// With --key, as with a key argument, --new-key may be meant for the failed task or for its correction.
+		if f := b.filter; o.NewKey && !b.alias && len(a.IDs) == 0 && f.Key != "" && cmp.Or(f.Verdict, f.Reason, f.Cause) == "" {
+			if err := op.CheckOnePayload(c.Context(), a.Selection); err != nil {
+				return deadletter.Progress{}, err
+			}
+		}
 		return op.Replay(c.Context(), a, o)
 	})
 }

@@ -55,7 +55,8 @@ func (a *app) find() *cobra.Command {
 		Use: "find KEY", Short: "Show what happened to a business key, and what to do next", Args: cobra.ExactArgs(1),
 		Long: `Show the executions that were submitted under an idempotency key, and the claims and
 receipts that the registered workers of existing queues have stored under it. The key
-must match exactly, and may have any age. Nothing is scanned.
+must match exactly, and may have any age. The search scans nothing. For a failed task of an
+existing queue, find then peeks at the dead letters for a corrected message.
 
 A source that cannot be searched is a warning if another has the key. --queue, or
 --topic and --subscription, limit the search to that source.`,
@@ -102,16 +103,21 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 // the dead letters for the key. sourceFlags, such as --queue, are part of that command. Each element of otherSources
 // has the flags for another queue or subscription to try.
 func nothingStored(key, sourceFlags string, otherSources []string) error {
-	filter := "--key=" + shellWord(key)
-	if plain(key) != key { // the key has unprintable characters
-		filter = "--key KEY"
-	}
-	list := commandLine("dead-letters list", nil, sourceFlags, filter)
+	list := listByKey(key, sourceFlags)
 	if len(otherSources) > 0 {
 		list += " (for an existing queue, add " + strings.Join(otherSources, ", or ") + ")"
 	}
 	return command.Failed(fmt.Errorf("nothing is stored under the key %q", key), "check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see "+
 		list+"; data of an earlier release may need --caller or --message-type")
+}
+
+// listByKey returns the command line that lists the dead letters with a key.
+func listByKey(key, sourceFlags string) string {
+	filter := "--key=" + shellWord(key)
+	if key == "" || plain(key) != key { // the key is unknown, or has unprintable characters
+		filter = "--key KEY"
+	}
+	return commandLine("dead-letters list", nil, sourceFlags, filter)
 }
 
 const messageTypeUsage = "the message's own type, such as its Subject, if no worker has recorded that type; not the handler's name"

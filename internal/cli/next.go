@@ -24,7 +24,18 @@ import (
 type namedTask struct {
 	api.Situation
 	name, sourceFlags string
-	instead           string // if set, printed in place of the suggested commands
+	sequence          string // if set, commands select the dead letter with this ID instead of using the name
+}
+
+// reasonFlag ends a suggested command. The operator replaces TEXT.
+const reasonFlag = "--reason TEXT"
+
+// command returns the taskctl command line that applies a subcommand to the task.
+func (t namedTask) command(subcommand string, flags ...string) string {
+	if t.sequence != "" {
+		return commandLine(subcommand, nil, append([]string{"--sequence " + t.sequence, t.sourceFlags}, flags...)...)
+	}
+	return commandLine(subcommand, []string{t.name}, append([]string{t.sourceFlags}, flags...)...)
 }
 
 // namedExecution pairs an execution with the name that suggested commands use for it. If the API's response cannot
@@ -58,25 +69,6 @@ func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
 	return namedTask{Situation: api.SituationOfClaim(stored, s.Source), name: printableOr(name, stored.Claim.ID), sourceFlags: s.flags}
 }
 
-// checkedClaim returns a claim's task with the advice for the operator. If a failed task has no dead letter, and a
-// pause or outage holds back its type, it may already have been replayed. The advice then explains that, instead
-// of suggesting commands that need the dead letter.
-func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) namedTask {
-	t := s.namedClaim(stored, name)
-	if t.Offers.Verdict == "" || s.operator.Source.Entity() == "" {
-		return t
-	}
-	db, err := a.OpenStore()
-	if err != nil {
-		return t
-	}
-	defer db.Close()
-	if held := adviceIfHeld(ctx, db, s.operator.Source, &stored.Claim); held != "" && a.lacksDeadLetter(ctx, db, s.operator, &stored.Claim) {
-		t.instead = held
-	}
-	return t
-}
-
 // printableOr returns name, or id if name is empty or has characters that cannot be copied from a terminal.
 func printableOr(name, id string) string {
 	if plain(name) != name {
@@ -88,13 +80,10 @@ func printableOr(name, id string) string {
 // next returns what the operator can do about the task, one line for each choice. A suggested command is always
 // last on its line.
 func (t namedTask) next() (lines []string) {
-	if t.instead != "" {
-		return []string{t.instead}
-	}
 	o, next := t.Offers, t.Next()
 	offer := func(offered bool, when, name string, flags ...string) {
 		if offered {
-			lines = append(lines, when+": "+commandLine(name, []string{t.name}, append(append([]string{t.sourceFlags}, flags...), "--reason TEXT")...))
+			lines = append(lines, when+": "+t.command(name, append(flags, reasonFlag)...))
 		}
 	}
 	var like, value string
@@ -124,7 +113,11 @@ func (t namedTask) next() (lines []string) {
 	case api.NextCheck:
 		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
 		offer(o.Resolve, "if it is there"+like, "resolve", resolve...)
-		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], "--run "+strconv.Itoa(t.Run))
+		run := "--run " + strconv.Itoa(t.Run)
+		if t.sequence != "" { // a dead letter's ID already selects one run
+			run = ""
+		}
+		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], run)
 		offer(!o.Assert && o.CannotSend == nil, "if it is not, the task cannot run again", "dead-letters discard")
 	case api.NextDiscard:
 		offer(true, "its work is done", "dead-letters discard")
@@ -210,10 +203,9 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf fun
 		return
 	}
 	only := len(f.Executions)+len(f.Messages) == 1
-	show := func(s namedTask) {
-		lines := s.next()
+	show := func(s namedTask, lines []string) {
 		if lines == nil {
-			lines = []string{"for details: " + commandLine("get", []string{s.name}, s.sourceFlags)}
+			lines = []string{"for details: " + s.command("get")}
 		}
 		a.printNext(lines)
 	}
@@ -227,15 +219,18 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf fun
 				s = a.namedExecution(e, s.name)
 			}
 		}
-		show(s)
+		show(s, s.next())
 	}
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
 	for _, m := range f.Messages[:min(len(f.Messages), maxCandidates)] {
-		switch {
-		case m.Claim == nil: // the match is a receipt, which needs no action
-		case only:
-			show(a.checkedClaim(ctx, sourceOf(m.Consumer), m.stored(), m.Key))
-		default:
-			show(a.checkedClaim(ctx, sourceOf(m.Consumer), m.stored(), m.Claim.ID))
+		if m.Claim == nil { // the match is a receipt, which needs no action
+			continue
 		}
+		source, name := sourceOf(m.Consumer), m.Claim.ID
+		if only {
+			name = m.Key
+		}
+		show(source.namedClaim(m.stored(), name), a.nextOfClaim(ctx, source, m.stored(), name))
 	}
 }

@@ -70,6 +70,9 @@ func (l *letters) resolve() *cobra.Command {
 	flags.add(c)
 	l.addAction(c)
 	c.PreRunE = func(c *cobra.Command, args []string) error {
+		if flags.ref == "REF" && l.reason == "TEXT" {
+			return command.Usage(errors.New("REF and TEXT are placeholders, so nothing was changed"), "find the effect in the downstream, then pass its id or URL as --result-ref, and your own --reason")
+		}
 		if !l.alias && !l.dryRun && !c.Flags().Changed("reason") {
 			// Let cobra report the missing flag. checkAction's error would suggest --dry-run, which a resolve on the task
 			// queue does not support.

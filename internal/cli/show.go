@@ -85,7 +85,7 @@ func (a *app) get() *cobra.Command {
 		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one task", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
 		Long: `Show a task's status, the keys that it sent, its attempts and history, and the steps
 of a workflow. KEY is the idempotency key of its submission, or the key of its message.
-An execution or claim with that id comes first. taskctl find prints the next command.
+An execution or claim with that id comes first. Any next commands go to standard error.
 
 JSON output is the API response, with its ETag in the etag field, or for an existing
 queue the claim.
@@ -103,10 +103,14 @@ notAfter, when it can no longer be run or replayed.`,
 		if err == nil && e.ExecutionID == args[0] {
 			a.mentionKey(c.Context(), args[0])
 		}
-		return a.show(e, err)
+		if err := a.show(e, err); err != nil {
+			return err
+		}
+		a.printNext(a.namedExecution(e, args[0]).next())
+		return nil
 	}, func(c *cobra.Command, args []string) error {
 		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
-			task := a.checkedClaim(c.Context(), t.claimSource(), s, args[0])
+			task := t.claimSource().namedClaim(s, args[0])
 			facts := factRows(task.Sent, task.Expected)
 			if task.Key != "" {
 				facts = slices.Insert(facts, 0, []string{"key", plain(task.Key)})
@@ -121,7 +125,7 @@ notAfter, when it can no longer be run or replayed.`,
 				facts = append(facts, []string{"warning", plain(w)})
 			}
 			err := a.showClaim(s, shownEffect(&s.Claim), facts...)
-			a.printNext(task.next())
+			a.printNext(a.nextOfClaim(c.Context(), t.claimSource(), s, args[0]))
 			return err
 		})
 	})

@@ -98,6 +98,9 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters replay 3 --run=1 --assert-not-applied --replay-settle=0s --dry-run" + shop, command.ExitOK, "DETAIL 2 3 ship OutcomeUnknown would be replayed"},
 		{"dead-letters replay --all --through=3 --reason=r" + shop, command.ExitUsage, "only to the orchestrator's task queue"},
 		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the key "3", but different payloads`},
+		{"dead-letters replay --key=3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the key "3", but different payloads`},
+		{"dead-letters replay --key=rejected --new-key --dry-run" + shop, command.ExitOK, "would be replayed"},
+		{"resolve 2 --result-ref=REF --reason=TEXT" + shop, command.ExitUsage, "REF and TEXT are placeholders"},
 		{"dead-letters discard 3 --reason=r" + shop, command.ExitFailed, "pass each one that you mean as --sequence ID; the later"},
 		{"dead-letters discard --key=3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
 		{"dead-letters discard " + standalone.ClaimID("shop", "ship", "3") + " --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
@@ -165,6 +168,7 @@ func TestGetAndFind_ShowOnlyRecordedKeys(t *testing.T) {
 	runCases(t, append(s.env, env...), []commandCase{
 		{"get e1", command.ExitOK, "sent key step charge: Idempotency-Key: k1 sent key step ship: X-Key: k2 at POST https://c.example (this call may not have been made)"},
 		{"find e1", command.ExitOK, `the last call of step "ship" may have succeeded`},
+		{"get e1", command.ExitOK, "next: if it is there: taskctl resolve e1 --step ship --result-ref REF"},
 		{"find e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref REF"},
 		{"find e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
 	})

@@ -153,6 +153,10 @@ var intended = []rewrite{
 	// "taskctl find" now suggests a command to run next, and no longer suggests a hidden command.
 	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // the pattern matches every find command except "find nothing"
 	{`^find nothing`, `dead-letters list --key=nothing( \(for an existing queue, add [^)]+\))?`, "standalone list --key"},
+	// "taskctl get" now suggests the same commands for a task that has failed or waits for a signal.
+	{`^get (rejected|unknown|partial|undone|waiting)`, `(?m)^next: .*\n`, ""},
+	// The error for an assertion that comes too early now advises a second check.
+	{`--assert-not-applied`, `, if a new check of the downstream then finds no effect`, ""},
 	// A timeline now omits an idempotency key that was not recorded, and marks the events that it has inferred.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
 	// The reasons that a dry run prints now come from the orchestrator. In release 0.3.0, a dry run also predicted
