@@ -216,8 +216,9 @@ func TestBodies_ProjectionAppliesEveryFormOnce(t *testing.T) {
 		}, func(n int, _ parcel) (int, error) { return n + 1, nil })
 	}, func(t *testing.T, p *parcels) {
 		p.send(bodiesOf("Zürich")...)
-		// p.send declares the wrong charset, which garbles the key of the first body, an AMQP data section. Release
-		// 0.2.0 derived the same garbled key from the second body, an AMQP string, so that must count as a duplicate.
+		// p.send declares the wrong charset, which garbles the key of the first body, an AMQP data section. The second
+		// body is an AMQP string, which is read correctly. But its former key, from release 0.2.0, is garbled in the
+		// same way, so the second message must count as a duplicate.
 		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`})
 		p.want(t, 0)
 		if n, _, err := counts.Get(t.Context(), "all"); n != 2 || err != nil {

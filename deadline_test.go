@@ -62,7 +62,8 @@ func TestWithDeadline_RestartsWithAReplayAndAResume(t *testing.T) {
 // A replay's start time comes from Cosmos DB, which rounds it down to a whole second. The task must still
 // get its full deadline.
 func TestWithDeadline_IsNotShortenedByAReplayLateInASecond(t *testing.T) {
-	const deadline = 2500 * time.Millisecond // spans a few retries, which are a second apart despite the shorter backoff
+	// The deadline allows a few retries. A scheduled retry waits at least a second, even if the backoff is shorter.
+	const deadline = 2500 * time.Millisecond
 	o := oneeffecttest.Options{Downstream: responds(429), Register: func(w *oneeffect.Worker) {
 		oneeffect.Handle(w, "t", idempotent, postPayload, oneeffect.WithDeadline(deadline), oneeffect.WithBackoff(100*time.Millisecond, 100*time.Millisecond))
 	}}

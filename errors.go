@@ -35,8 +35,11 @@ func Permanent(err error) error {
 
 // RetryAfter reports that the call was not applied and should be retried after at least d. The
 // call does not count towards the limit of [WithAttempts]. An [AtMostOnce] task is not
-// retried: it is dead-lettered as not applied. As with [Permanent], the call's requests can
-// make its effect unknown. Once a request has had an effect, return a plain error instead.
+// retried: it is dead-lettered as not applied.
+//
+// The worker checks this error against the requests that the handler sent through [Worker.HTTPClient].
+// If they show that the call may have been applied, its effect counts as unknown; [Permanent] has the
+// rules. Once a request has had an effect, return a plain error instead.
 //
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func RetryAfter(d time.Duration, err error) error {

@@ -151,7 +151,9 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
 	rejected := pick(r, []string{"rejected", "rejected", "retry"})
-	if !throttled { // without response.throttled in the YAML, a response that reports an exceeded quota would look like a rejection
+	// Use response.retry only in a step that also declares response.throttled. Without response.throttled, a response
+	// that reports an exceeded quota looks like a rejection.
+	if !throttled {
 		rejected = "rejected"
 	}
 	var conditions []string

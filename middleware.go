@@ -31,10 +31,13 @@ import (
 //
 // A stopping worker spends no try, and leaves the task to another worker.
 //
-// If the call cannot be repeated, a lookup that fails is tried up to five times. A lookup that the middleware skips
-// counts as one of these tries, unless the middleware returns [RetryAfter] and the wait ends before the task's
-// deadline. If the call is idempotent and its key is still valid, the lookup is tried only once. Unless it finds the
-// effect, the task then fails, and a replay is safe.
+// A lookup searches for the effect of a call whose outcome is unknown. How often it is tried depends on that call:
+//
+//   - If the call cannot be repeated, a lookup that fails is tried up to five times. A lookup that the middleware skips
+//     counts as one of these tries, unless the middleware returns [RetryAfter] and the wait ends before the task's
+//     deadline.
+//   - If the call is idempotent and its key is still valid, the lookup is tried only once. If it does not find the
+//     effect, the task fails, and a replay is safe.
 type Middleware func(ctx context.Context, call Call, next func(context.Context) error) error
 
 // Call describes the call, poll or lookup that a [Middleware] wraps.

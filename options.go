@@ -134,8 +134,8 @@ func WithRate(n int, period time.Duration) Option {
 }
 
 // WithFleetRate limits all workers together to n calls and polls per period for this task type,
-// spaced evenly. No period has more than 1.2 n + 1 of them. Workers reserve their calls in
-// Cosmos DB, which can delay a task by about a second even below the limit.
+// spaced evenly. The limit is approximate, but no period has more than 1.2*n + 1 calls and polls.
+// Workers reserve their calls in Cosmos DB, which can delay a task by about a second even below the limit.
 func WithFleetRate(n int, period time.Duration) Option {
 	return func(o *options) {
 		o.task.limits.FleetRate = message.Rate{Calls: float64(n), Period: period}

@@ -375,7 +375,9 @@ func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) {
 }
 
 func TestInPlace_FlappingDownstreamLeavesNoLongDeferral(t *testing.T) {
-	const tasks = 200 // more than can wait in the worker while it ramps up after an outage
+	// After an outage, the worker raises its concurrency gradually, and tasks wait in an in-process queue meanwhile.
+	// Use more tasks than that queue holds.
+	const tasks = 200
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.takes = 500 * time.Millisecond
 		w.down.Store(true)

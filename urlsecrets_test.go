@@ -140,8 +140,8 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) {
 	}
 }
 
-// The claim stores a poll URL without its secret, together with a digest. The worker puts the secret back, and uses
-// the digest to check the result. A poll's error status fails the operation only if that check has passed.
+// The claim stores a poll URL without its secret, together with a digest. The worker puts the secret back, and uses the
+// digest to check that it has restored the original URL. Only then can a poll's error status fail the operation.
 func TestURLSecret_OperationFailsAtItsRestoredURL(t *testing.T) {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", r.URL.Path)

@@ -37,9 +37,13 @@ type Workflow[P any] struct {
 // run and the task fails. [WithTimeout] and [WithHealthCheck] set defaults for the steps, and
 // [WithAttempts] applies to each step separately.
 //
-// The task fails as WorkflowStopped, without compensations, after a repeated or empty name,
-// invalid options, a misplaced [Workflow.Compensate], an operation on another goroutine, a
-// panic, or beyond a limit in docs/reference/workflows.md.
+// The task fails as WorkflowStopped, and no compensation runs, if fn:
+//
+//   - repeats a step's name, or passes an empty name or invalid options;
+//   - calls [Workflow.Compensate] after a rejected step, or with no step to undo;
+//   - uses the Workflow on another goroutine;
+//   - panics; or
+//   - exceeds a limit in docs/reference/workflows.md.
 func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) (R, error), opts ...Option) {
 	r := w.register(taskType, opts)
 	r.options.require(r.options.lookup == nil, "WithLookup applies to one step: pass it to RunStep")
@@ -63,9 +67,9 @@ func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) 
 // those of [AddStep]. The name may be any text that is unique in the workflow. Steps whose names
 // are equal up to a colon, such as "reserve:1" and "reserve:2", share a circuit breaker.
 //
-// The idempotency key is <task>/<name>, with /round/<n> after [Workflow.Continue].
-// A name that is not 1 to 24 of A-Z a-z 0-9 . _ - is
-// replaced there by a hash. A name over 48 bytes is shown shortened.
+// The idempotency key is <task>/<name>, with /round/<n> after [Workflow.Continue]. The key contains
+// the name itself if that consists of 1 to 24 ASCII letters, digits, dots, underscores or hyphens.
+// Otherwise the key contains a hash of the name. A name over 48 bytes is shortened for display.
 //
 // An error is a [*StepError]: the downstream has finally rejected the step, and nothing was
 // applied. After any other failure, RunStep does not return. The worker leaves the function
@@ -91,11 +95,11 @@ func stepError(name string, reply handler.Reply) error {
 }
 
 // Compensate registers a step that undoes the last successful step with an effect. Call it
-// directly after that step: after a rejected one, it stops the workflow.
+// directly after that step. Calling Compensate after a rejected step fails the task as WorkflowStopped.
 //
-// If the workflow function returns an error, the compensations run in reverse order, and like
-// any other step. One that fails is dead-lettered, and a replay continues with it. Cancelling
-// an execution runs no compensation.
+// If the workflow function returns an error, the compensations run in reverse order, with the same
+// guarantees as any other step. If a compensation fails, the task is dead-lettered, and a replay
+// continues with that compensation. Cancelling an execution runs no compensation.
 //
 // A compensation has no result, so the function of [WithLookup] returns struct{}.
 func (wf *Workflow[P]) Compensate(name string, idempotency Idempotency, fn func(context.Context, Task[P]) error, opts ...Option) {

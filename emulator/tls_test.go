@@ -92,8 +92,8 @@ func sendAndReceive(t *testing.T, c *azservicebus.Client) {
 
 const sharedAccess = ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE"
 
-// webSocketDialer opens WebSockets as the SDK's documentation shows. The SDK adds no port to the URL, so the
-// dialer uses the listener's address.
+// webSocketDialer opens WebSockets as the SDK's documentation shows. It checks that the SDK asks for the listener's
+// address, to which the SDK adds no port of its own. It then dials the given path at that address.
 func webSocketDialer(client *http.Client, address, path string) func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 	return func(ctx context.Context, args azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 		if want := "wss://" + address + webSocketPath; args.Host != want {

@@ -12,8 +12,8 @@ import (
 // backlog tracks the messages in the Service Bus emulator, by implementing [broker.Journal]. Peeking with the SDK
 // would not work for an entity with sessions, because that needs a session lock that the worker holds.
 type backlog struct {
-	// Each broker operation holds the read lock of operations, so that backlog.of never sees a half-finished
-	// operation.
+	// operations is read-locked while the broker performs an operation. backlog.of takes the write lock, so it never
+	// sees a half-finished operation.
 	operations sync.RWMutex
 
 	mu       sync.Mutex

@@ -105,12 +105,20 @@ func (s Scenario) check() error {
 // get error statuses and are retried at the end of their key window. Several messages are also
 // reordered, except within a session, and keys and lookups are compared with those of a second task.
 //
-// A run fails if an effect is repeated or lost, the task's status misstates its effect, an
-// idempotent task does not complete, or one key is sent with different requests. It also fails
-// if an effect has no step of its own, or if the HTTP client has to refuse a repeat or overrule
-// [oneeffect.Permanent]. An at-most-once step may fail its task with an unknown outcome, and so may
-// a step that the downstream rejects. Nothing may be compensated after that. A task whose replay is
-// safe is replayed, and must then end as without the fault. The sleeps of workflows are skipped.
+// A run fails if:
+//
+//   - an effect is repeated or lost;
+//   - the task's status misstates its effect;
+//   - an idempotent task does not complete;
+//   - one key is sent with different requests;
+//   - an effect happens outside any step, or one step has several effects;
+//   - the worker's HTTP client has to block a request that the handler repeats; or
+//   - the handler returns [oneeffect.Permanent], and the HTTP client has to overrule it because
+//     a request may have been applied.
+//
+// A task is allowed to fail with an unknown outcome at an at-most-once step, or at a step that the
+// downstream rejects. No compensation may run after such a failure. If a failed task is safe to replay,
+// CrashTest replays it, and it must then end as it did without the fault. The sleeps of workflows are skipped.
 //
 // scenario is called for every run and must return a downstream with no earlier effects.
 func CrashTest(t *testing.T, scenario func(*testing.T) Scenario) {

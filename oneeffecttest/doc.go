@@ -36,33 +36,34 @@
 //     on another date. It does not run in real time.
 //   - two_tasks/same_payload: a task with the same payload and another ID runs against a fresh
 //     downstream. Its keys must differ.
-//   - two_tasks/interleaved: another task runs a Go step while the first reads. The first must
-//     still send its own key.
+//   - two_tasks/interleaved: while a Go step waits for the response to a read, the same step runs
+//     for another task. The first task must still send its own key.
 //   - two_tasks/lookup: each lookup runs while the downstream fails, and for a task that has made
 //     no call.
 //   - two_tasks/second: the scenario's second task runs after the first, against the same
 //     downstream.
-//   - workflow/captured_values: each step's request in a function that never restarts is compared
-//     with that in one which has just restarted. The step's function runs several times for that,
-//     up to its first writing request.
+//   - workflow/captured_values: each step must send the same request whether the workflow function
+//     has just restarted or has never restarted. To compare the two requests, the step's function
+//     runs several times, up to its first writing request.
 //   - workflow/lookup_in_each_round: in a workflow that continues, each lookup runs before its
 //     step's call. It must not find the effect of an earlier round.
 //
 // A 409 is sent only to a request with a key. The kit recognises a key by a name that contains
 // "idempoten" or "dedup", by the PayPal and repeatability headers, and by [FakeAPI.KeyHeader].
-// A 400, 401, 409 or 422 may count as a success if the test's downstream itself responds so to a
-// repeat. So may a 400 or 422 that the step reports in its result, for example as "declined".
+// A step may treat a 400, 401, 409 or 422 as a success if the test's downstream itself returns that
+// status for a repeated request. A step may also succeed after a 400 or 422 if its result reports
+// the rejection, for example as "declined".
 //
 // Besides the checks that [CrashTest] lists, a run fails if two steps send one key, or if a
 // middleware, a projection or a goroutine that outlives its handler has an effect. An idempotent
-// step may repeat a request under its key. A workflow must end as it did without a fault, except
-// that an injected 409 is a rejection, and that an unknown outcome must dead-letter it without a
-// further compensation.
+// step may repeat a request under its key. A workflow must end as it did without a fault, with two
+// exceptions. An injected 409 counts as a rejection. After an unknown outcome, the workflow must be
+// dead-lettered without a further compensation.
 //
 // In the run without faults, a projection's function runs twice for each event and must return the
 // same state. KeyFunc, EventKey and PartitionKey must return the same keys a virtual month later.
 //
-// The kit marks the reads that [FakeAPI] does not count with the header Oneeffecttest-Read.
+// The kit adds the header Oneeffecttest-Read to reads that [FakeAPI] must not count as effects.
 // With -v, it prints a note about calls that bypass the worker's HTTP client.
 //
 // # What a crash test cannot catch
@@ -76,8 +77,8 @@
 //   - A poll that ignores the status, if it is in an at-most-once step or the fake gives the final
 //     response at once.
 //   - A wrong result, such as that of a handler that drops the error from decoding a 200.
-//   - A process ID or a host name in a key, unless both are there or the name looks generated. The
-//     test's workers share a process.
+//   - A process ID or a host name in a key, because the test's workers share a process. The kit does
+//     catch a key that contains both, or a host name that looks generated.
 //   - An effect of a health check, if its request differs from the step's in its URL or fields, or
 //     the step belongs to a workflow.
 //   - A value that the steps of HandleSteps share through a variable, if an at-most-once step reads it.
@@ -94,7 +95,8 @@
 // calling a step. That exposes a dependence on the clock, a random value, a map's order, a global
 // variable or a variable that a step sets, even in a function that never waits.
 //
-// The function's results are compared too, except in real time. Only one is stored, so a result
-// that keeps changing with the clock passes. The lengths of sleeps and timeouts are not compared,
-// because only the first is used. Each round is run again, and must pass the same payload to Continue.
+// The function's results are compared too, except in real time. A result that keeps changing with
+// the clock passes, because a worker stores only one result. The length of a sleep or timeout is not
+// compared, because a worker uses only the length that the function first requested. Each round is
+// run again, and must pass the same payload to Continue.
 package oneeffecttest

@@ -78,8 +78,9 @@ func (o *observation) intervention() *finding {
 }
 
 // misjudged reports whether the handler is to blame for having returned "not applied". The worker's HTTP client has
-// changed that outcome to unknown, because it saw a request that may have had an effect. A handler that only passed on
-// the meaning of its last response is not to blame, even if an SDK had retried before that.
+// changed that outcome to unknown, because it saw a request that may have had an effect. The handler is not to blame if
+// its last response did mean "not applied". For example, an SDK retries a request that timed out, and the handler sees
+// only the retry's 400.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
 	// Requesting a retry can be a mistake only in an at-most-once step, because an idempotent call is retried anyway.

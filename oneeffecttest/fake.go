@@ -15,8 +15,10 @@ import (
 // request differs. The zero value is ready to use.
 //
 // A PUT or DELETE without a key is deduplicated by its URL and body. A GET, HEAD or OAuth token
-// request without a key creates nothing if it comes from a read-only step, idempotent step or lookup,
-// in a crash test or a workflow, and the FakeAPI is part of the test's Downstream.
+// request without a key creates nothing if all of these are true:
+//   - It comes from a read-only step, an idempotent step or a lookup.
+//   - It is sent in a crash test or by a workflow written in Go.
+//   - The FakeAPI is part of the test's Downstream.
 //
 // A test that passes against FakeAPI does not show that the real API honours keys.
 type FakeAPI struct {

@@ -73,9 +73,11 @@ func (p ProducerScenario) hasWorker() bool {
 // every operation, with each response lost, and during an outage of Service Bus.
 //
 // A run fails if stored work has no effect, if a message is sent although nothing is stored, or
-// if the producer reports a success and has stored nothing. The caller then repeats its request,
-// which must succeed and leave the effects, documents and MessageIDs of one request without faults.
-// A field is not compared if it differs between two runs without faults, at different times.
+// if the producer reports a success and has stored nothing.
+//
+// Each run that passes these checks then repeats the request, as a client would. The repeat must succeed, and
+// leave the same effects, documents and MessageIDs as a single request without faults. The comparison
+// skips fields such as timestamps, which differ even between two runs without faults at different times.
 //
 // scenario is called for every run and must return a downstream with no earlier effects.
 func CrashTestProducer(t *testing.T, scenario func(*testing.T) ProducerScenario) {

@@ -70,7 +70,9 @@ func TestWait_SkipsASleep(t *testing.T) {
 		first := s.Submit("t", "a")
 		s.WaitAt(first, "nap")
 		s.Advance(95 * day)
-		for _, id := range []string{s.Submit("t", "b"), first} { // the first execution expires while the second sleeps
+		// Wait for the second task first. While it sleeps, the first task finishes and its execution expires from
+		// Cosmos DB. Wait must still return the first task's result.
+		for _, id := range []string{s.Submit("t", "b"), first} {
 			if r := s.Wait(id); r.Status != Completed || r.Ref != "2400h0m0s" || fmt.Sprint(r.Steps) != "[before=read nap=slept after=read]" {
 				t.Errorf("%s: %+v", id, r)
 			}

@@ -27,15 +27,18 @@ const repeatWindow = outgoing.TombstoneAge / 2
 
 // Commit writes the batch's items and messages in one transaction, and then sends the messages.
 // It returns nil once the transaction has succeeded. It waits at most a second for Service Bus,
-// and cancelling ctx does not stop the sends. A repeated Commit may leave them to [Outbox.Run].
+// and cancelling ctx does not stop the sends. A repeated Commit may leave the sends to [Outbox.Run].
 //
 // An error wraps [ErrRejected] or [ErrOutcomeUnknown], and an [*OperationError] if an operation failed.
 //
-// After ErrOutcomeUnknown, call Commit on the same batch at once: the messages keep their ids,
-// and their entries prove whether the batch was applied. They also stop a second application of
-// a patch, unless a request is delayed by 30 minutes. A batch without messages has neither
-// protection. If the error also wraps an *OperationError, stop repeating and read the item: the
-// lost request may have caused that failure, or may be applied once the item changes.
+// After ErrOutcomeUnknown, call Commit on the same batch at once. The messages keep their ids,
+// and their outbox entries prove whether the batch was applied. The entries also prevent a PatchItem
+// from being applied twice, unless a request is delayed by 30 minutes. A batch without messages has
+// no entries, and so neither the proof nor that protection.
+//
+// If an error wraps both ErrOutcomeUnknown and an *OperationError, stop repeating and read the item.
+// The operation may have failed because an earlier request, which got no response, was applied. Or
+// that request may still arrive, and be applied once the item changes.
 //
 // A batch that you build again is a new batch. Give it a CreateItem or an IfMatchETag that fails
 // if the first one was applied.

@@ -89,8 +89,8 @@ func parse(args []string) (settings, error) {
 	return s, nil
 }
 
-// wants reports whether a suite should run. -run applies only to the Go SDKs' tests, so it excludes the
-// Node.js checks unless -suite selects them.
+// wants reports whether a suite should run. The -run flag applies only to the Go SDKs' tests. If it is set, the Node.js
+// suite, named "second", runs only if -suite selects it.
 func (s settings) wants(suite string) bool {
 	if s.Suite != "" {
 		return s.Suite == suite

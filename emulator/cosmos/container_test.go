@@ -212,10 +212,11 @@ func TestPartitionKey_Hierarchical(t *testing.T) {
 	must2(c.CreateItem(t.Context(), other, []byte(`{"id":"1","a":"x","b":{"c":2}}`), nil))(t)
 	_, err := c.ReadItem(t.Context(), pk("x"), "1", nil)
 	wantStatus(t, err, http.StatusBadRequest)
+	// -1 stands for a 400: a key prefix can span partitions, and the gateway does not serve ORDER BY across partitions.
 	for sql, want := range map[string]int{
 		"SELECT * FROM c WHERE c.a = 'x'":                             2,
 		"SELECT * FROM c WHERE c.a = 'x' AND c.b.c = 1 ORDER BY c.id": 1,
-		"SELECT * FROM c WHERE c.a = 'x' ORDER BY c.id":               -1, // a key prefix can span partitions
+		"SELECT * FROM c WHERE c.a = 'x' ORDER BY c.id":               -1,
 	} {
 		results, _, err := query(t, c, sql, azcosmos.NewPartitionKey(), nil)
 		if want < 0 && status(err) != 400 || want >= 0 && (err != nil || len(results) != want) {

@@ -1,5 +1,5 @@
-// Command shop is a whole chain in one process. A request stores an order and its message in one
-// batch, and a worker ships the order once:
+// Command shop runs an HTTP API, an outbox and a worker in one process. A request stores an order and
+// its message in one batch, and a worker ships the order once:
 //
 //	oneeffect dev -no-worker -queue orders -env-file dev.env
 //	. ./dev.env && SHIPMENTS_URL=$CRM_URL/customers go run ./examples/shop

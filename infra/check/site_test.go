@@ -51,7 +51,7 @@ func (s *site) replacements() map[string]map[string]string {
 }
 
 const (
-	same      = "" // as a map key, means "the environment variable that is being replaced"
+	same      = "" // in replacements, this key keeps the variable's name and replaces only its value
 	zeroID    = "00000000-0000-0000-0000-000000000000"
 	cosmosKey = "Y29udHJhY3Q="
 )

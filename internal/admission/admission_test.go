@@ -241,7 +241,9 @@ func TestBreaker_AdmitsAHealthyTaskAfterTheTrialOfAKnownPoisonTask(t *testing.T)
 		}
 		call(refused, 1, 2, 3)
 		call(applied, 100)
-		call(refused, 1, 2, 1, 2, 1) // opens the breaker; task 3 has failed only before the success above
+		// Tasks 1 and 2 open the breaker. Task 3 has failed only before the success above. The breaker must still
+		// remember that failure, so that task 3's failed trial below does not delay task 101.
+		call(refused, 1, 2, 1, 2, 1)
 		time.Sleep(2 * time.Minute)
 		call(refused, 3)
 		call(applied, 101)

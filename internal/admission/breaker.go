@@ -73,8 +73,8 @@ func newBreaker(step handler.Step, slots int) *breaker {
 	if !step.Idempotent {
 		n = nonIdempotentThreshold
 	}
-	// The threshold is at most the worker's concurrency. If every concurrent call hangs, the breaker then opens after
-	// one round of timeouts.
+	// Cap the threshold at the worker's concurrency, but not below 2. If every concurrent call hangs, the breaker then
+	// opens after one round of timeouts, or after two if the concurrency is 1.
 	return &breaker{step: step, threshold: min(n, max(slots, 2)), suspects: make(map[string]bool), unchecked: !step.Idempotent && step.Probe != nil}
 }
 

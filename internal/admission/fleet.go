@@ -218,11 +218,12 @@ func (l *outageList) extendThrottle(t *taskType, until time.Time) {
 	o.Until, o.Only = until.Add(time.Second), l.c.process // add a second, because l.now is rounded down
 }
 
-// spendTrial records a trial call in the stored outage. The outage has a next trial time for each rank, which is
-// a class of trials: the lower the rank, the more likely they are to succeed.
+// spendTrial records a trial call in the stored outage. Trials are ranked: the lower the rank, the more likely the
+// trial is to succeed. o.Trials holds the earliest time of the next trial for each rank.
 //
-// spendTrial postpones the time of the given rank and of every higher rank. A time that is still in the future
-// moves by a whole interval. All ranks together therefore make only one trial per interval.
+// spendTrial postpones that time by one interval, for the given rank and every higher rank. If several workers share
+// the outage, the interval is added even to a time that is still in the future. A trial thus also uses up one turn of
+// each higher rank, so that all ranks together make only one trial per interval.
 func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	if o.Only != l.c.process {
 		o.Only = ""

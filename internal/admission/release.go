@@ -57,9 +57,9 @@ func (p *permit) offers(ctx context.Context) bool {
 	return b != nil
 }
 
-// untested returns a breaker whose downstream another worker should test now, or nil. Such a breaker is open because of
-// this worker's own failures, and the outage in Cosmos DB now allows a trial call by a worker that has had no failure.
-// The caller holds c.mu.
+// untested returns a breaker whose downstream another worker should test now, or nil. The breaker must be open because
+// of this worker's own failures. Its stored outage record (b.shared) must also show that a worker without failures may
+// now make a trial call. The caller holds c.mu.
 func (t *taskType) untested() *breaker {
 	now := time.Now()
 	for _, b := range t.breakers {
@@ -92,9 +92,9 @@ func (t *taskType) hasPeers(ctx context.Context) bool {
 	return having > 1
 }
 
-// reviewWaiting lets a new worker get the tasks that wait here, with their messages locked, while this worker's calls
-// fail. For a minute after a new worker has registered, it wakes those tasks whenever it is time to release one of them
-// to the other workers.
+// reviewWaiting helps a new worker to get a task. While this worker's calls fail, its tasks may wait with their
+// messages locked, so no other worker can receive them. For a minute after a new worker has registered, reviewWaiting
+// wakes these tasks whenever one of them is due to be returned to the queue (see permit.offers).
 func (c *Controller) reviewWaiting(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -284,8 +284,8 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) {
 			t.Errorf("%s passes with nothing known", r.ID)
 		}
 	}
-	// A constraint must be reported as unchecked if any of its settings is unknown. Make the settings that its
-	// violation names unknown, one at a time.
+	// A constraint must be reported as unchecked if any of its settings is unknown. To find those settings, violate the
+	// constraint and read the violation's text. Then make one setting at a time unknown, by clearing its Name.
 	for name, mutations := range violators {
 		if name == "H12" || name == "H28" {
 			continue // several settings violate these constraints, each independently

@@ -24,7 +24,7 @@ type expr struct {
 	unit     unit
 	formula  string // the expression with a symbol for each setting
 	text     string // the expression with each setting's name and value
-	operands int    // the number of operands; with several, text may need parentheses and is printed with value
+	operands int    // the number of operands; with several, text may need parentheses, and describe adds "= value"
 
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown

@@ -66,9 +66,9 @@ func IndentJSON(text []byte, prefix string) []byte {
 	return EscapeControls(out)
 }
 
-// EscapeControls replaces the characters that control a terminal or reorder text with \uXXXX. These are the C0
-// controls except JSON's white space, DEL, the C1 controls, and Unicode's bidirectional controls and line
-// separators. Valid JSON has them only in strings, so escaping does not change its value.
+// EscapeControls replaces the characters that control a terminal or reorder text with \uXXXX. These are the C0 and C1
+// controls, DEL, and Unicode's bidirectional controls and line separators. Tab, CR and LF are kept. Valid JSON has the
+// replaced characters only in strings, so escaping does not change its value.
 func EscapeControls(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for len(text) > 0 {

@@ -74,7 +74,8 @@ func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 	return stored, err
 }
 
-// Exists reads the claim in a transactional batch, which runs on the primary replica.
+// Exists reports whether the claim exists on the primary replica, which never lags. It reads the claim in a
+// transactional batch, because a batch runs on that replica.
 func (r *claimRecord) Exists(ctx context.Context) (bool, error) {
 	err := r.do(ctx, operation{name: "read current claim"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(r.key)

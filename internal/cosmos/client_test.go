@@ -235,7 +235,8 @@ func (c conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// ReadFrom is how net/http writes a body that it has not buffered with the headers.
+// ReadFrom sends its data through Write, so that those writes are counted too. net/http calls it for a body that it has
+// not buffered with the headers.
 func (c conn) ReadFrom(r io.Reader) (int64, error) {
 	return io.Copy(struct{ io.Writer }{c}, r)
 }

@@ -30,7 +30,9 @@ type connection struct {
 	items      map[string]*azcosmos.ContainerClient // by configured name
 	traced     bool                                 // the client creates spans for its operations
 	discovered atomic.Bool
-	retired    atomic.Bool // the client was closed or replaced, so it rejects requests that bypass Database.do
+	// retired is set when the client is closed or replaced. Code that uses the SDK client without Database.do, such
+	// as a projection's outbox, may still hold it. Its requests then fail with errRetired.
+	retired atomic.Bool
 }
 
 // connections are a database's two clients, which share a transport. The SDK spends as

@@ -168,7 +168,8 @@ func TestSetup_WithCredentialOnlyCompares(t *testing.T) {
 	})
 }
 
-func TestWrite_MissingContainerIsRefused(t *testing.T) { // C9: a missing container must not look like a missing claim
+// A missing container must not look like a missing claim (claim/C9).
+func TestWrite_MissingContainerIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))

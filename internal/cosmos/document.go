@@ -16,7 +16,7 @@ import (
 
 // encode marshals a document. Empty slices become [], and times keep their nanoseconds.
 func encode[T any](record T) ([]byte, error) {
-	text, err := json.Marshal(&record) // a pointer saves a copy
+	text, err := json.Marshal(&record) // passing a pointer avoids copying the record
 	if err != nil {
 		return nil, fmt.Errorf("encode: %w: %w", message.ErrRefused, err)
 	}
@@ -45,8 +45,8 @@ func decode[T any](text []byte, record *T, unknown *jsontext.Value) (err error) 
 	return err
 }
 
-// withoutSystemProperties encodes the fields that do not start with "_", or returns nil
-// if there are none (K6).
+// withoutSystemProperties encodes the fields whose names do not start with "_", or returns nil if there are none.
+// System properties, such as _ts, must not be returned to callers or written back (cosmos/K6).
 func withoutSystemProperties(fields map[string]jsontext.Value) (jsontext.Value, error) {
 	maps.DeleteFunc(fields, func(name string, _ jsontext.Value) bool { return strings.HasPrefix(name, "_") })
 	if len(fields) == 0 {

@@ -50,9 +50,9 @@ type callerCache struct {
 
 func (d *Database) callerList() *listItem[string] { return &listItem[string]{d: d, id: callersID} }
 
-// listCaller adds an API caller to the stored list that searches by key use, and reports whether the caller is now
-// listed. If another goroutine is updating the list, it returns false instead of waiting. The only cost is that
-// the execution then needs a keyDocument to be found.
+// listCaller adds an API caller to the stored list of callers, from which a search by key computes execution IDs. It
+// reports whether the caller is now listed. If another goroutine is updating the list, it returns false instead of
+// waiting. The only cost is that the execution then needs a keyDocument to be found.
 func (d *Database) listCaller(ctx context.Context, caller string) bool {
 	c := &d.callers
 	if listed := c.listed.Load(); listed != nil && (slices.Contains(*listed, caller) || len(*listed) >= maxCallers) {

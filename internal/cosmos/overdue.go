@@ -18,7 +18,8 @@ const (
 	// claim that was last written in the queried period.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
 	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
-	// the claims that are not due or have no notBefore. Storing the awaited signal removes notBefore.
+	// the claims that are not due or have no notBefore. A waiting claim has no notBefore if its signal is already
+	// stored, but no worker has resumed the workflow yet.
 	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
 	// queryUnfinished selects the running and failed claims with a key. The key is not indexed, so Cosmos DB loads every
 	// claim with one of these statuses.
@@ -58,7 +59,8 @@ func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.
 	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, "", claim.StatusInProgress, ages, limit})
 }
 
-// Unfinished searches a consumer's claims for the running and failed tasks with a key, whatever their message type.
+// Unfinished searches a consumer's claims for the running and failed tasks that have the given business key, whatever
+// their message type.
 func (f Finder) Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error) {
 	// Search all ages in one query. With one query per range of ages, a concurrent write could move a claim into a
 	// range that was already searched.

@@ -81,8 +81,8 @@ const (
 	Decision  Mark = "decision"  // an operator acted
 )
 
-// maxArrows limits the size of a diagram (diagram/G2). A claim retains 32 attempts. An execution retains 64
-// history entries, plus one for each run.
+// maxArrows limits the size of a diagram (diagram/G2). The arrows come from the claim, which retains 32 attempts, and
+// from the execution's history, which retains 64 entries plus one for each run.
 const maxArrows = 400
 
 // bounded removes arrows from the middle of the diagram until at most maxArrows remain.

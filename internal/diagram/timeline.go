@@ -96,7 +96,7 @@ type Moment struct {
 	From   execution.Status `json:"from,omitzero"`  // if Source is FromExecution, the execution's previous status
 	To     execution.Status `json:"to,omitzero"`    // if Source is FromExecution, the execution's new status
 	Owner  string           `json:"owner,omitzero"` // for an entry from the claim: the worker, as "pod/process/attempt"
-	End    string           `json:"end,omitzero"`   // FromClaim: how the attempt ended
+	End    string           `json:"end,omitzero"`   // if Source is FromClaim, how the attempt ended
 	// BusySeconds is how long the attempt's delivery had to wait because the claim was busy.
 	BusySeconds int `json:"busySeconds,omitzero"`
 	// LeaseSeconds is the attempt's lease if it differs from that of the next attempt, and otherwise 0.

@@ -35,9 +35,9 @@ const (
 
 // Store holds each task type's schedule of rate-limit tokens, which all workers share.
 type Store interface {
-	// UpdateSchedule passes a task type's schedule to change, or the zero Schedule if none is stored. If change
-	// returns true, UpdateSchedule makes one conditional write, and returns message.ErrConflict if another worker
-	// wrote first. now is the time by the clock of Cosmos DB, in whole seconds.
+	// UpdateSchedule calls the callback with a task type's schedule, or with the zero Schedule if none is stored. If
+	// the callback returns true, UpdateSchedule makes one conditional write, and returns message.ErrConflict if another
+	// worker wrote first. The argument "now" is the time by the clock of Cosmos DB, in whole seconds.
 	UpdateSchedule(ctx context.Context, taskType string, change func(s *Schedule, now time.Time) bool) error
 }
 
@@ -52,8 +52,10 @@ type Tokens struct {
 	lead     time.Duration // the average time from assigning a token to a task until its request is ready
 	callTook time.Duration // the average duration of a call; zero until the first response
 
-	nextReturn time.Time     // the earliest time to schedule the retry of the next task that the rate limit postpones
-	booked     time.Duration // interval × the calls of the tasks that were postponed since the schedule's last write
+	nextReturn time.Time // the earliest time to schedule the retry of the next task that the rate limit postpones
+	// booked is the time that the calls of postponed tasks will need at the rate limit: one interval for each call.
+	// It covers the tasks that this worker has postponed since it last wrote the schedule.
+	booked time.Duration
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time

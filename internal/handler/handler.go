@@ -60,7 +60,10 @@ type Step struct {
 	NeedsValue bool // the workflow cannot continue without the result's value
 
 	// These fields apply only if the handler declares a fixed list of steps, and that list runs as a workflow.
-	Listed      bool     // the step is in that list, so a task continues only if Digest is unchanged, even after the step has finished
+	//
+	// Listed is set for a step of that list. The journal then stores Digest with the step's result. Even after the step
+	// has finished, a worker whose step has another Digest does not continue the task.
+	Listed      bool
 	Last        bool     // the step's result is also the result of the task
 	Later       []string // the names of the steps after it
 	Compensates bool     // the step runs only to undo another step

@@ -52,9 +52,9 @@ func callOf(ctx context.Context) *Call {
 }
 
 // Correct checks a handler's outcome against the HTTP requests that the transport saw it send. If the outcome is "not
-// applied" but a request may have had an effect, the outcome becomes unknown (H2). That changes whether the task is
-// retried only if the cause is handler.Conflict, which is then retried. Correct also adds the last HTTP status, for the
-// circuit breaker and the backoff.
+// applied" but a request may have had an effect, the outcome becomes unknown (H2). Such an outcome keeps the handler's
+// choice of whether to retry, except that a handler.Conflict always requests a retry. Correct also adds the last HTTP
+// status, for the circuit breaker and the backoff.
 func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()

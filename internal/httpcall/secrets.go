@@ -176,8 +176,9 @@ const minRedacted = 8
 
 var absoluteURL = regexp.MustCompile(`(?i)\b(https?://)(?:[^\s"/?#]*@)?([^\s"/?#]+)(?:[/?#](?:\\"|[^\s"])*)?`)
 
-// Redact reduces each URL in an error text to its origin, and hides the paths and queries
-// of the call's requests. In a Go handler's URL, any part of those may be a secret (H4).
+// Redact reduces each URL in an error text to its origin, and hides the paths and queries of the call's requests.
+// Recorded errors must not contain the path or query of a Go handler's URL (httpcall/H4), because any part of either
+// may be a secret.
 func (c *Call) Redact(text string) string {
 	if text == "" {
 		return ""

@@ -45,7 +45,7 @@ type PlannedStep struct {
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read
 }
 
-// Example describes the value that a handler reads.
+// Example shows the JSON that a handler expects in a step's result or a signal, such as {"approved":false}.
 type Example = shape.Example
 
 // PlanOf returns the Plan, the description of a handler's steps that a claim stores.

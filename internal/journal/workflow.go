@@ -54,9 +54,9 @@ type Workflow struct {
 	// (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
 	// Overtook is set if the Carrier message acquired the claim although another message was expected to resume the
-	// workflow. Before that, a worker may have completed another delivery of the Carrier message as a duplicate. The
-	// Carrier message is then gone, and cannot be dead-lettered if the task fails. So while Overtook is set, a failed
-	// task's other messages are not dropped.
+	// workflow. Until that moment, workers were allowed to drop the Carrier message as a duplicate. If it was delivered
+	// twice, one of them may have done so, and it then cannot be dead-lettered if the task fails. So while Overtook is
+	// set, a failed task's other messages are not dropped.
 	Overtook bool `json:"overtook,omitzero"`
 
 	// Message refers to a stored copy of the task's message, if a signal must send that copy to wake the workflow.
@@ -91,8 +91,9 @@ type Entry struct {
 
 	// Signal is the name of the signal that a wait has consumed or ignored. It is empty if the wait has the same name.
 	Signal string `json:"signal,omitzero"`
-	// ConsumedBy is set if a signal was ignored because a task with the same type and key consumes it. It is the id
-	// of that task's claim.
+	// ConsumedBy is set if this task ignored a signal because another task consumes it. It is the id of that task's
+	// claim. Duplicate messages may have started several tasks that now have the same type and business key, and only
+	// one of those tasks may consume each signal.
 	ConsumedBy string `json:"consumedBy,omitzero"`
 
 	// KeepsPath is set on a step that an operator resolved, if the step's value cannot change which steps follow.
@@ -115,7 +116,9 @@ const (
 	KindSleep   Kind = "sleep"
 	KindSignal  Kind = "signal"  // a wait that consumed a signal
 	KindTimeout Kind = "timeout" // a wait for a signal that did not arrive
-	KindIgnored Kind = "ignored" // a signal that does not decode, or that a duplicate task consumes; the wait continued
+	// KindIgnored records a signal that did not end the wait. Either the signal could not be decoded, or another task
+	// consumes it (see Entry.ConsumedBy).
+	KindIgnored Kind = "ignored"
 	KindPatch   Kind = "patch"
 )
 

@@ -30,8 +30,9 @@ func Fallback() error {
 	return selfTest()
 }
 
-// newProgram compiles the expression with the meter or, failing that, for the fallback. meterErr is the result
-// of selfTest.
+// newProgram compiles the expression, and hooks the meter, which enforces the limits, into gojq's internals. If the
+// meter does not work, a simple expression (see isSimple) uses gojq's public API instead, and any other expression is
+// rejected. meterErr is the result of selfTest.
 func (e *Expr) newProgram(meterErr error) (*program, error) {
 	p, err := plainProgram(e.query)
 	if err != nil {
@@ -56,7 +57,8 @@ func (e *Expr) newProgram(meterErr error) (*program, error) {
 	return p, nil
 }
 
-// probe is an expression that tests the meter. Without the meter it needs at most a few megabytes.
+// probe is an expression that tests whether the meter enforces the memory limit. Even if the limit is not enforced, the
+// expression needs at most a few megabytes.
 type probe struct {
 	source string
 	want   string // the result as JSON, or "" if the expression must exceed probeMemory
@@ -73,7 +75,7 @@ var probes = []probe{
 	{`def f: if . < 10000 then (. + 1 | f) + 1 end; 0 | f`, ""},
 }
 
-// selfTest returns an error if the meter does not work with this build's version of gojq.
+// selfTest returns an error if the meter, which enforces the limits, does not work with this build's version of gojq.
 var selfTest = sync.OnceValue(func() error {
 	for i, p := range probes {
 		if !p.passes() {
@@ -136,7 +138,8 @@ func isSimple(query *gojq.Query) bool {
 		_, named := constantName(i)
 		simple = simple && (named || arrayIndex(i) != "")
 	})
-	// If an operand has several outputs, the other operands are copied for each of them, but charged only once.
+	// Reject an operand with several outputs, as in (.a, .b) + .c. The other operand, .c, would be copied for each
+	// output, but would count towards the limits only once.
 	visit(root, func(q *gojq.Query) { simple = simple && (!computes(q) || !forks(q)) })
 	visit(root, func(s *gojq.String) { simple = simple && !slices.ContainsFunc(s.Queries, forks) })
 	return simple
@@ -211,8 +214,8 @@ func chargeOperands(query *gojq.Query) {
 		switch {
 		case !computes(q):
 		case slices.Contains(assignments, q.Op):
-			// The left side is a path, not a value. Charge for the input, and for a new object at each step of the
-			// path.
+			// The left side, as in .a.b = 1, is a path and not a value. In its place, count the assignment's input
+			// towards the limits, and also a new object for each step of the path.
 			steps := 0
 			visit(reflect.ValueOf(q.Left), func(*gojq.Index) { steps++ })
 			chargePath, _ := gojq.Parse(fmt.Sprintf("%s(%d)", chargeFunc, steps)) // cannot fail: the call is valid jq

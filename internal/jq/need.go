@@ -91,8 +91,8 @@ type Index struct {
 // Paths returns the paths that the expression reads under the given part of its input. For the expression
 // .payload.a.b, Paths("payload") returns the path a.b. It may miss some paths.
 func (e *Expr) Paths(below ...string) (paths [][]Index) {
-	// Each field is analysed separately. A field that reads a whole value would otherwise hide
-	// the paths that other fields read within that value.
+	// If the expression builds an object, analyse each of its fields separately. In {x: .a, y: .a.b}, x reads
+	// all of .a, which would otherwise hide the path .a.b.
 	for _, part := range e.Fields() {
 		n := part.reads
 		for _, name := range below {
@@ -173,7 +173,9 @@ func (n *need) term(t *gojq.Term) *need {
 			var key *need
 			n, key = n.index(suffix.Index)
 			if key != nil && key != surface && i+1 < len(t.SuffixList) && t.SuffixList[i+1].Optional {
-				return whole // in .a[f]?, the input of f is .a and not the term's input
+				// A computed index f normally reads the term's input. With a "?", as in .a[f]?, it reads .a instead.
+				// That case is not analysed, so decode everything.
+				return whole
 			}
 			computed = union(computed, key)
 		}

@@ -58,7 +58,8 @@ func randomPath(r *rand.Rand) (path string, present, missing Value) {
 }
 
 func TestCompileStrict_RequiresEverySpellingOfAPath(t *testing.T) {
-	// CompileKey requires a path to exist only if gojq prints the path in this form.
+	// The test also covers CompileKey, which is less strict. For CompileKey, a missing path is an error only if the
+	// path, as gojq prints it, matches this pattern.
 	released := regexp.MustCompile(`^\.[A-Za-z_]\w*(\.[A-Za-z_]\w*|\[\d+\])*$`)
 	places := []string{`%s`, `{k: %s}`, `[{k: {l: %s}}]`, `"a\(%s)"`, `@uri "\(%s)"`, `{"k\(%s)": 1}`}
 	for seed := range uint64(500) {

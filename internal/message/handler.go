@@ -167,7 +167,9 @@ type Call struct {
 	FirstCallAt time.Time
 	Operation   string // for Poll: Outcome.Operation of the accepted call
 	OriginalKey string // standalone mode: the key found in the message
-	NewKey      string // a new key that an operator requested in a replay; only for a step that has no Key
+	// NewKey is set only if Key is empty, and an operator's replay or repair has chosen new keys. It is for a step that
+	// is not declared idempotent, but puts a key in its request anyway.
+	NewKey string
 
 	OperationDigest string // for Poll: Outcome.OperationDigest of the accepted call; empty if an older worker stored it
 

@@ -47,8 +47,8 @@ func Digits(text []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// CanonicalExact returns canonical JSON without rounding its numbers, which Canonical does. Two texts give the
-// same result if and only if their values are equal.
+// CanonicalExact returns canonical JSON. Unlike Canonical, it rounds no number. Two texts give the same result if and
+// only if their values are equal.
 func CanonicalExact(text []byte) ([]byte, error) {
 	if err := checkNumbers(text); err != nil {
 		return nil, err

@@ -284,7 +284,8 @@ func (w workload) commit() {
 	w.Go(box.Run)
 	var increment azcosmos.PatchOperations
 	increment.AppendIncrement("/n", 1)
-	for _, entities := range [][]string{{"shipments", "shipments"}, {"ordered"}} { // "ordered" rejects a message without a session
+	// The queue "ordered" rejects a message without a session ID, so the second batch leaves an entry for the relay.
+	for _, entities := range [][]string{{"shipments", "shipments"}, {"ordered"}} {
 		b := box.NewBatch("customer")
 		b.UpsertItem([]byte(`{"id":"1","resource":"customer","n":0}`), nil)
 		b.PatchItem("1", increment, nil)

@@ -69,8 +69,9 @@ func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) {
 	}
 }
 
-// The emulator applies every patch, even if its condition is false. Each probe that sends a condition must then fail. A
-// probe may report a fallback to a simpler request only if Cosmos DB rejects the condition (preflight/F6).
+// This test makes the emulator apply every patch, even if its condition is false. Each probe that sends a condition
+// must then fail. A probe may report a fallback to a simpler request only if Cosmos DB rejects the condition
+// (preflight/F6).
 func TestRun_FailsIfAConditionIsIgnored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Must(w.Hub.Switch("cosmos.patch-condition", true))

@@ -3,7 +3,8 @@ package process
 import "strings"
 
 // azdSettings lists the parameters and outputs of the Azure templates, without their ONEEFFECT_ prefix. They become
-// environment variables when a user exports "azd env get-values", but no oneeffect command reads them.
+// environment variables when a user exports "azd env get-values", but no oneeffect command reads them. fromEnvironment
+// ignores these names instead of rejecting them as unknown settings.
 var azdSettings = strings.Fields(`
 	AKS_NODE_COUNT AKS_NODE_SIZE AKS_ZONES ALERT_EMAIL API_URL CLIENT_ID COLLECTOR_IMAGE COLLECTOR_URL
 	COSMOS_CAPACITY COSMOS_ENDPOINT COSMOS_ID COSMOS_MAX_THROUGHPUT CREATE_RETRY_QUEUE DATABASE DEMO DEMO_URL DESTINATIONS EVIDENCE

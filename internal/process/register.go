@@ -34,8 +34,9 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 		err := registrar.Renew(limited)
 		if err == nil {
 			if time.Since(renewed) > registry.LiveFor {
-				// The registration had lapsed, and Cosmos DB now accepts writes again. Deliveries may have failed for
-				// the same reason, so stop reporting them as a stall.
+				// Renewals had failed for so long that the registration lapsed, but Cosmos DB now accepts writes again.
+				// The same outage may have made deliveries fail, so stop reporting the process as stalled because of
+				// those failures.
 				health.recovered()
 			}
 			hosts := registrar.Namespaces()

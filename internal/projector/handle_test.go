@@ -170,7 +170,7 @@ func TestHandle_DeadLettersStockOutOfRange(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 1, 0), 1, delivery.Complete)
 		version := int64(1)
-		for range 1000 { // as many of the largest reservations as keep the stock in range
+		for range 1000 { // these reservations take the stock down to exactly -MaxStock
 			version++
 			body := reservation(t, "R", version, func(r *inventory.Reservation) {
 				r.EventKey, r.Quantity = r.EventKey+time.Duration(version).String(), inventory.MaxQuantity

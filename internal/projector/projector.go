@@ -43,7 +43,8 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	decision, err := p.record(ctx, d, e)
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
 		// The item is missing, and the event that creates it may still be queued. After an outage, that event may have
-		// failed as often as this one. So wait for one backoff for each delivery that this event has had.
+		// failed as often as e, and may still be waiting for its retry. So the more deliveries e has had, the longer it
+		// waits: on its third delivery, e is retried in place up to three times, each time after a backoff.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return d.ByExpiry(delivery.InPlace(wait))

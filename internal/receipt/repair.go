@@ -20,8 +20,10 @@ var (
 )
 
 // Repair records e, an operator's edit, in place of the rejected event that the argument original identifies. It does
-// not apply e if the original or another repair is already recorded. A repair that has only been started does not block
-// e, because that repair may be rejected, and the event must not be lost. Repair returns the same errors as Record.
+// not apply e if the original or another repair is already recorded. It returns the same errors as Record.
+//
+// Another repair that has so far written only its mark (see MaxMarks) does not block e. The projection may still reject
+// that repair, and the event would be lost if e had been dropped in its favour.
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
 	lookup := func(entity, key string) *Receipt { return reader.read(ctx, entity, key) }

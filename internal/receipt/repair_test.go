@@ -218,8 +218,8 @@ func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	}
 }
 
-// An operator's repair is rejected, and the producer then sends an event with that same body. This event is
-// rejected too, and then repaired.
+// An operator's repair is rejected. The producer then sends an event that equals this repair, and is rejected too.
+// Repairs of that event and of the original must exclude each other: once one is applied, the next is a conflict.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

@@ -2,7 +2,8 @@
 // read it to learn which sources exist, how their messages are read, and whether a worker runs.
 //
 // All registrations share one item, and Cosmos DB charges a write for all of it: about 300 bytes per live
-// worker, and up to 16 KiB of superseded configurations. Cosmos DB cannot limit a role to that item.
+// worker, and up to 16 KiB of superseded configurations. Cosmos DB cannot limit a role to that item, so a
+// process that registers needs write access to the whole claims container.
 package registry
 
 import (

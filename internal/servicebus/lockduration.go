@@ -24,8 +24,10 @@ const (
 type lockEstimate struct {
 	mu         sync.Mutex
 	upperBound time.Duration // the smallest LockedUntil minus EnqueuedTime seen; zero if there is none
-	local      time.Duration // the largest estimate by the local clock; delivery delays can only make such an estimate too small
-	reported   time.Duration
+	// local is the largest estimate by the local clock: LockedUntil minus the local time. The largest is the most
+	// accurate, because a delayed delivery can only make an estimate too small.
+	local    time.Duration
+	reported time.Duration
 }
 
 // reset discards the observations. It is called after a link failure, because a change of the entity's settings,

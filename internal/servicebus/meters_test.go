@@ -16,7 +16,7 @@ func measured(t *testing.T, reader sdkmetric.Reader) map[string]int64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
 	if err := reader.Collect(t.Context(), &all); err != nil {
-		t.Error(err) // not fatal, because a handler also calls this
+		t.Error(err) // not t.Fatal, because a message handler calls measured from another goroutine
 	}
 	got := map[string]int64{}
 	add := func(name string, at attribute.Set, n int64) {

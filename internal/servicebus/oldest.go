@@ -18,8 +18,9 @@ const (
 	oldestTimeout = 5 * time.Second // limits one request
 	oldestHead    = 128             // how many messages are read from the head of the queue before the search starts to skip
 	oldestPeek    = 8               // how many messages one peek returns; each costs a throttling credit
-	// oldestUseful applies if the search cannot find the active messages, and knows only their minimum age. A minimum
-	// below oldestUseful cannot rule out a backlog, so Oldest returns ErrBacklogUnknown instead.
+	// oldestUseful applies if the search cannot find the active messages, and knows only their minimum age. If that age
+	// is below oldestUseful, Oldest returns ErrBacklogUnknown: "at least 5 seconds old", for example, does not show
+	// whether there is a backlog.
 	oldestUseful = 2 * time.Minute
 )
 
@@ -96,8 +97,9 @@ func (c *Client) countActive(ctx context.Context, entity string) (int, error) {
 	return manager.Active(ctx, entity)
 }
 
-// backlogSearch looks for waiting messages. A peek also returns scheduled ones, in sequence order.
-// Receivers take messages in that order too, so a backlog is at the end of the queue.
+// backlogSearch looks for waiting messages. A peek returns both active and scheduled messages, in sequence order.
+// Receivers remove the active ones in that order and leave the scheduled ones behind. So a backlog is at the end of the
+// queue, possibly after many scheduled messages.
 type backlogSearch struct {
 	peek func(from int64) ([]*azservicebus.ReceivedMessage, error)
 

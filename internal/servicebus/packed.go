@@ -11,8 +11,9 @@ import (
 )
 
 // packed copies a received AMQP value, in a form that go-amqp encodes no larger than it arrived. A plain copy could
-// exceed the message size limit, for two reasons. go-amqp writes every list and map in the long form. It also
-// checks the size while some values are still placeholder strings, which amqpfilter restores only later.
+// exceed the message size limit, for two reasons. go-amqp writes every list and map in the long form. Also, package
+// amqpfilter replaces some received values with longer strings, and restores them only after go-amqp has checked
+// the message's size.
 var packed = packer(asVerbatim((*amqp.Message).Marshal))
 
 // packer returns a function that copies a received AMQP value without making its encoding larger. The argument wrap

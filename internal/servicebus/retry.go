@@ -50,8 +50,9 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 		return false
 	}
 	err := r.sendRetry(ctx, d, s)
-	// Scheduling retries is paused after a failure, and this send tested whether it works again. The send may have
-	// created a duplicate, so double the pause. The pause ends if the original message is then completed.
+	// If scheduling is paused, this send tested whether it works again. A retry that has or may have arrived is a
+	// duplicate until the original message is completed. So double the pause, even after a successful send.
+	// recordOriginal ends the pause once the original is completed.
 	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) {
 		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}

@@ -14,9 +14,9 @@ import (
 // on $cbs are all sends. The SDK holds mutexes meanwhile, so one blocked authorisation also
 // blocks every later attach and Close of that SDK client.
 //
-// A blocked call that receives messages or accepts a session is abandoned only once it has outlasted its context by
-// stuckAfter. The context of a receive call lasts up to pingAfter. When the connection is replaced, running handlers
-// renew and settle on the new one, and sessions are released.
+// A call that receives messages or accepts a session may outlast its context by stuckAfter, instead of abandonAfter.
+// The context of a receive call lasts up to pingAfter, so a blocked receive is noticed within pingAfter + stuckAfter.
+// When a stuck connection is replaced, running handlers renew and settle on the new one, and sessions are released.
 const (
 	// abandonAfter is how long the caller still waits for an SDK call after the call's context is done.
 	abandonAfter = time.Second
@@ -46,8 +46,8 @@ type Watchdog struct {
 // blocked.
 func NewWatchdog() *Watchdog { return newWatchdog(new(atomic.Int32), func() {}) }
 
-// newWatchdog returns a Watchdog. When that declares the connection stuck, it starts to reject calls and then
-// calls onStuck, once.
+// newWatchdog returns a Watchdog that calls onStuck, once, if the connection gets stuck. By the time onStuck runs, the
+// Watchdog already rejects new calls.
 func newWatchdog(abandoned *atomic.Int32, onStuck func()) *Watchdog {
 	w := &Watchdog{abandoned: abandoned, stuck: make(chan struct{})}
 	w.giveUp = sync.OnceFunc(func() {
@@ -65,13 +65,13 @@ type pendingCall struct {
 	verdict   *time.Timer   // declares the connection stuck, unless the abandoned call returns first
 }
 
-// Call runs the function call, which must use ctx, and abandons it if it blocks for too long after ctx is done.
-// After an error it may therefore still be running, so the caller must not touch the variables that it writes.
+// Call runs the callback, which must use ctx, and abandons it if it blocks for too long after ctx is done. If Call
+// returns an error, the callback may still be running, so do not touch the variables that the callback writes.
 func (w *Watchdog) Call(ctx context.Context, call func() error) error {
 	return w.callWithin(ctx, abandonAfter, call)
 }
 
-// callWithin is like Call, but after ctx is done it waits for patience before it abandons the call.
+// callWithin is like Call. The argument "patience" is how long it still waits for the callback after ctx is done.
 func (w *Watchdog) callWithin(ctx context.Context, patience time.Duration, call func() error) error {
 	if err := w.refusal(); err != nil {
 		return err

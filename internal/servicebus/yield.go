@@ -21,9 +21,10 @@ const (
 	yieldBatch = 200 * time.Millisecond
 	// yieldRest is a little longer than the one-second retry delay of a task that is left to another worker. It has two
 	// uses:
-	//   - A receiver that leaves a task to another worker stops receiving for handOnRest, if it has also left every
-	//     other message of the last yieldRest to other workers.
-	//   - A receiver waits this long before it gives up a session, which avoids a busy loop.
+	//   - A receiver that has kept no message for this long pauses when it leaves a task to another worker. handOnRest
+	//     is the length of that pause.
+	//   - A receiver waits this long before it gives up a session. That avoids a busy loop if no other receiver accepts
+	//     the session.
 	yieldRest = 1500 * time.Millisecond
 )
 
@@ -64,9 +65,9 @@ func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	}
 }
 
-// request makes the receiver let other receivers get the next messages, unless it has done so too often. gaveAway
-// means that it has just left a task to another worker. If it has also kept no message recently, it stops
-// receiving for handOnRest.
+// request makes the receiver yield, so that other receivers get the next messages. It does nothing if the receiver has
+// yielded too often. gaveAway is true if the receiver has just left a task to another worker. In that case, a receiver
+// that has kept no message recently also stops receiving for handOnRest.
 func (y *yielder) request(gaveAway bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()

@@ -1,10 +1,10 @@
 // Package taskfile reads a file of tasks as people save it: JSON Lines, a JSON array or
 // CSV, in any Unicode encoding and with any line ends.
 //
-// It never guesses between two readings. A JSON array or a CSV file is checked as a whole
-// before its first row is returned, because one wrong quote shifts every later value, and a
-// total or a line of units would run as a task. JSON Lines are independent of each other, and
-// are streamed.
+// If a file can be read in two ways, it never guesses. A JSON array or a CSV file is checked as a whole
+// before its first row is returned. Without that check, one wrong quote would shift every later value,
+// and a spreadsheet's row of totals or of units (such as "kg") would run as a task. JSON Lines are
+// independent of each other, and are streamed.
 package taskfile
 
 import (

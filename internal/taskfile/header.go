@@ -26,7 +26,9 @@ func (o Options) findTitle(base table, separators string) (title []record) {
 	for _, base.separator = range separators {
 		base.bareQuotes = true
 		rows := base.firstRecords(sampleRows)
-		above, split := 0, 0 // Of the rows checked so far, above is the most values in one row, and split counts those with several values.
+		// "above" is the number of values in the widest row so far. "split" counts the rows so far that have several
+		// values.
+		above, split := 0, 0
 		for i, r := range rows[:min(len(rows), maxTitleRows+1)] {
 			width := len(filled(r.names()))
 			standsOut := width > above || width == above && o.namesKey(r)

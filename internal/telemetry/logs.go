@@ -23,8 +23,8 @@ func (p Providers) Logger(log *slog.Logger) *slog.Logger {
 			slog.String("remedy", "to see every line here, set "+consoleVariable+"=all"))
 		local = deferred{local, p.fallback}
 	}
-	// The exporting handler must come first: a record must be in the export queue before the console fallback
-	// flushes that queue.
+	// The exporting handler must come first. p.fallback flushes the export queue, and discards a record's console line
+	// if the flush succeeds. The record must already be in the queue by then.
 	return slog.New(slog.NewMultiHandler(sent, local))
 }
 

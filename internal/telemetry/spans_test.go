@@ -61,7 +61,7 @@ func TestTracer_SkipsUnsampledSpans(t *testing.T) {
 	}
 }
 
-// The function follows predicts from a sampler's name whether it drops a span whose remote parent is not sampled.
+// Given a sampler's name, follows(name) predicts whether the sampler drops a span whose remote parent is not sampled.
 // That prediction must match what the SDK's samplers do.
 func TestFollows_MatchesSDKSamplers(t *testing.T) {
 	for name, want := range map[string]bool{

@@ -32,9 +32,9 @@ type Outage struct {
 	// Consumer distinguishes queues or subscriptions that have the same name in different Service Bus namespaces. It
 	// is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
-	// Only names the process that stored the outage. For a circuit breaker, it is cleared when another process also
-	// reports the outage or reserves a trial call. For a Retry-After, it names the process that last extended it. The
-	// named process uses its in-memory state instead of this record.
+	// Only is the name of a process that uses its in-memory state instead of this record. For a circuit breaker, that
+	// is the process that stored the outage, and the field is cleared when another process also reports the outage or
+	// reserves a trial call. For a Retry-After, it is the process that last extended the outage.
 	Only string `json:"only,omitzero"`
 	// Trials holds the earliest time of the next call that tests whether the downstream has recovered. It is indexed by
 	// how likely that call is to succeed: Untried, OwnFailure or SuspectTask.

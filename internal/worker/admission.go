@@ -35,8 +35,8 @@ type Permit interface {
 	// Start is called just before each request that Before has allowed, and may block briefly.
 	// If it returns false, the request is skipped, which does not count towards the retry limit.
 	Start(ctx context.Context) bool
-	// Postpone adds to s, the settlement that retries the delivery, whether another worker can run the task now
-	// (Yield), and a channel that ends the wait early (Wake). It may be called after Done.
+	// Postpone adjusts s, the settlement that retries the delivery. It sets s.Yield if another worker can run the task
+	// now. It may also set s.Wake, a channel that ends the wait early. Postpone may be called after Done.
 	Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried, and the failure does not count towards the retry limit.
@@ -59,8 +59,9 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}
-		// Admit the task, so that its claim records that no handler exists. This needs database format 2: a worker
-		// of format 1 would mistake that claim for one of a non-idempotent task.
+		// Admit the task, so that its claim records that no handler exists. Do not admit it if it has expired, or if
+		// the database is not known to have format 2. A worker of format 1 would mistake such a claim for the claim of
+		// a non-idempotent task.
 		if expired || a.requireFormat(ctx, message.Format2, "no-handler") != nil {
 			return a.postponeUnknownType(ctx, nil), false
 		}
@@ -91,7 +92,8 @@ func (a *attempt) admitAcquired(ctx context.Context) {
 	current := a.lease.Claim()
 	a.task.Deadline = a.deadline(&current)
 	if a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit == nil {
-		// The retry carries the claim's notAfter, so admit decides how long it must wait after that.
+		// The task must wait, so skip its call and retry after a second. That retry carries the claim's later notAfter.
+		// admit therefore requests a permit for it as usual, which decides how much longer the task waits.
 		a.permit = closedPermit{time.Second}
 	}
 }

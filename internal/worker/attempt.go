@@ -128,9 +128,11 @@ func (a *attempt) close() {
 	}
 }
 
-// record applies d, the decision to complete the task, fail it or wait, to the claim, even during shutdown. It then
-// closes the lease, unless a signal has just arrived for the wait, so that the workflow continues. If another worker
-// has taken over, it returns the state of that worker's claim.
+// record applies the decision d (complete, fail or wait) to the claim, even during shutdown, and closes the lease. If
+// another worker has taken over, record returns the state of that worker's claim.
+//
+// The write may find the signal that a workflow was about to wait for. The lease then stays open and the returned
+// state is claim.Acquired, so that the workflow can continue.
 func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.State, err error) {
 	defer func() {
 		if state.Kind != claim.Acquired {

@@ -40,8 +40,9 @@ type position struct {
 	workflow    bool              // runStep does not store the result: the workflow's next write does
 }
 
-// runStep advances one step as far as this attempt can. If it returns journal.Continue, the step's result is stored.
-// The last step's result is stored later by attempt.record, in the write that completes the claim.
+// runStep advances one step as far as this attempt can. Outside a workflow, it stores the step's result before it
+// returns journal.Continue. The last step's result is stored later by attempt.record, in the write that completes the
+// claim.
 func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) journal.Decision {
 	var o journal.Observation
 	before := a.lease.Claim().Journal

@@ -36,10 +36,10 @@ type Worker struct {
 	IndexKey func(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
 	// RecordConsumption decides which of several tasks with one type and key consumes a signal (claim/C31).
 	RecordConsumption func(ctx context.Context, task claim.KeyEntry, s journal.Signal) (claim.Consumption, error)
-	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how
-	// many are live in total. The counts are no older than since, and include a worker that may be restarting.
-	// While the registrations cannot be read, it returns its last counts and an error.
-	// If Peers is nil, no other worker is assumed to have the handler.
+	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how many
+	// are live in total. A worker that may be restarting is included. The argument "since" is the earliest time at
+	// which the workers' registrations may have been read. While they cannot be read, Peers returns its last counts and
+	// an error. If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
@@ -108,8 +108,8 @@ type Task struct {
 	// Formers lists the ids and payloads that an earlier release or configuration derived from this message. A claim
 	// may already exist under one of those ids.
 	Formers []Former
-	// HasTypeFrom is set if the worker runs with -type-from. Tasks that started without that flag may then have this
-	// task's type and key too.
+	// HasTypeFrom is set if the worker runs with -type-from. That flag can give the same type and key to several tasks
+	// that started without it. A workflow must then reserve each signal, so that only one of those tasks consumes it.
 	HasTypeFrom bool
 	// Repair is set if an operator or another tool has edited the payload, which may then replace that of a failed
 	// claim (claim/C20).

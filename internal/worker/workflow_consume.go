@@ -49,9 +49,10 @@ func (f *flow) reserveSignal(ctx context.Context, s journal.Signal) (other strin
 	return first.ClaimID, nil
 }
 
-// indexForRepeats stores the task's message, and an index entry that leads from its business key to its claim. A sender
-// that repeats a signal needs both to find this task if -type-from has since changed the task's type, from which a
-// claim's id is derived. Usually both were already stored when the workflow started to wait.
+// indexForRepeats lets a sender that repeats a signal find this task, even if -type-from is set later. That flag can
+// change the task's type, and with it the claim id that the sender derives. The sender then needs the task's message,
+// and an index entry that leads from the business key to the claim. indexForRepeats stores both. Usually they were
+// already stored when the workflow started to wait.
 func (f *flow) indexForRepeats(ctx context.Context) error {
 	if f.lease.Claim().Workflow.Message.Until.After(f.delivery.BrokerNow().Add(claim.RepeatWindow)) {
 		return nil

@@ -19,7 +19,8 @@ func goroutineID() string {
 var traceHeader = regexp.MustCompile(`^goroutine \d+ `)
 
 // ownsCaller reports whether the caller is on the goroutine of r's workflow function. If goroutine ids are unavailable,
-// it still returns false inside a step or an unrelated goroutine, but cannot recognise another workflow's function.
+// it reports only whether the caller is in any workflow function (inFunction). That is still false in a step or an
+// unrelated goroutine, but it mistakes another workflow's function for r's.
 func (r *Run) ownsCaller(inFunction bool) bool {
 	if r.goroutine == "" {
 		return inFunction
@@ -27,9 +28,9 @@ func (r *Run) ownsCaller(inFunction bool) bool {
 	return inFunction && executing.isOnly(r) || goroutineID() == r.goroutine
 }
 
-// inspectCallers examines the call stack. inFunction is true on the goroutine of any workflow function.
-// unwinding is true in a deferred function that a panic or runtime.Goexit is running, which only the stack's return
-// addresses reveal.
+// inspectCallers examines the call stack. inFunction is true on the goroutine of any workflow function. unwinding is
+// true in a deferred function that runs because of a panic or runtime.Goexit. Only the stack's return addresses
+// distinguish that from an ordinary return.
 func inspectCallers() (inFunction, unwinding bool) {
 	for name := range callers {
 		inFunction = inFunction || strings.HasSuffix(name, "/internal/workflow.(*Run).execute")

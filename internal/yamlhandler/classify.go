@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receive reads a response. The parameter "evaluated" means that jq expressions will read it. receive then adds the
-// response to their input, "in", which may otherwise be nil.
+// receive reads a response. Set "evaluated" if jq expressions will read the response: receive then adds it to "in",
+// the input of those expressions. If "evaluated" is false, "in" may be nil.
 //
 // If the response matches the YAML condition response.throttled or response.unauthorized, receive may change its status
 // to 429 or 401. c is the condition that matched or could not be evaluated.

@@ -146,8 +146,8 @@ func (a alternative) holdsWith(ctx context.Context, in, replaced input) bool {
 	return matches && err == nil
 }
 
-// falseWith reports whether the alternative is false when some fields of the input are replaced. It returns
-// false if the evaluation fails.
+// falseWith reports whether a's jq expression is false when the fields in replaced override those of the input. It
+// differs from !holdsWith if the evaluation fails: both methods then return false.
 func (a alternative) falseWith(ctx context.Context, in, replaced input) bool {
 	matches, err := holds(ctx, a.Expr, replace(in, replaced))
 	return !matches && err == nil

@@ -7,17 +7,17 @@
 //
 // # Secrets
 //
-// Credentials are masked in logs, spans and claims. Errors also mask variables that are used in
-// a header, or whose name has KEY, TOKEN, SECRET, PASSWORD or WEBHOOK. A secret that a response
-// repeats is not masked if it is shorter than four characters or, in a result, eight.
+// Credentials are masked in logs, spans and claims. Errors also mask the value of a ${NAME} variable that is used in a
+// header, or whose name has KEY, TOKEN, SECRET, PASSWORD or WEBHOOK. A secret that a response repeats is masked only if
+// it has at least four characters. In a result, the minimum is eight.
 //
-// Logs, errors and "taskctl handlers" show the name of a URL's variable instead of its value.
-// Spans still show the URL's host, and stored results the variable's value, unless a word of the
-// variable's name ends in HOOK, TOKEN, SECRET, PASSWORD or API_KEY. A variable in a request body
-// is replaced by its name in results if it is named like an API key, token, secret or password.
+// For a variable in a URL, logs, errors and "taskctl handlers" show the name instead of the value. Spans still show the
+// URL's host, and stored results still show the variable's value. But both are hidden if a word of the variable's
+// name ends in HOOK, TOKEN, SECRET, PASSWORD or API_KEY. For a variable in a request body, results show the name
+// instead of the value if the variable is named like an API key, token, secret or password.
 //
-// These variables are not replaced in the parts of a result that a later step may read. If a step
-// is changed so that it reads a value that has already been replaced, it fails without a call.
+// In the parts of a result that a later step may read, values are not replaced by variable names. If a step is changed
+// so that it reads a value that has already been replaced, the step fails without a call.
 //
 // The claim stores a poll URL with variable names in place of some values: those of secret variables, and those of
 // variables in the request's query or headers. If such a value changes while the operation runs, polls use the new

@@ -32,7 +32,8 @@ func search(decoder *jsontext.Decoder, pointer string) string {
 		return ""
 	}
 	if value.Kind() == '"' {
-		text, _ := jsontext.AppendUnquote(nil, value) // replaces invalid UTF-8
+		// The only possible error is invalid UTF-8, which AppendUnquote replaces with U+FFFD.
+		text, _ := jsontext.AppendUnquote(nil, value)
 		return string(text)
 	}
 	text := string(value)

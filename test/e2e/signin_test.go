@@ -52,7 +52,7 @@ func (s *system) guarded(i *issuer) string {
 	return ""
 }
 
-// answersAt waits until the orchestrator at the URL page is ready. The orchestrator responds with 503 until it has
+// answersAt waits until the orchestrator at the given URL is ready. The orchestrator responds with 503 until it has
 // read the OIDC issuer's signing keys.
 func (s *system) answersAt(page string) {
 	s.t.Helper()

@@ -46,9 +46,9 @@ func (v verdict) record() proof.Record {
 	}
 }
 
-// counts converts an outcome to the numbers in an evidence record. Those numbers cannot show a dead letter's reason.
-// So if the number of dead letters is as expected, counts omits those with a wrong reason, and the record still shows
-// a mismatch.
+// counts converts an outcome to the numbers in an evidence record. The right number of dead letters with a wrong reason
+// would look like a pass there. In that case, counts includes only the dead letters with the expected reason, so that
+// the record shows a mismatch.
 func counts(o, want outcome) proof.Counts {
 	dead := len(o.DeadLetters)
 	if dead == len(want.DeadLetters) {

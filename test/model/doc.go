@@ -148,14 +148,15 @@
 // Setting -type-from changes the ids of claims. A claim that already exists keeps its former id.
 // This search runs worker.Worker.Handle and standalone.Operator.SignalKey, and tries every order of their
 // requests. A workflow has started before -type-from was set, and is sleeping or waiting. Two signals are
-// sent, one after the other. No message type is recorded. The worker may crash before any request.
+// sent, one after the other. The sender's replica lags, so the sender finds no stored message types.
+// The worker may crash before any request.
 // Without -deep, a sleeping workflow gets the first signal before the search starts.
 // In the end the claim has both signals in order, and the workflow has read them or has a wake-up (claim/C30).
 //
-// A second search starts with both signals in a placeholder, which is a claim that holds only signals. Two workers
+// One variant starts with both signals in a placeholder, which is a claim that holds only signals. Two workers
 // then continue or start two tasks that both have the signals' message type and key. One worker may crash. Exactly
 // one task gets the signals, even if they are sent again.
-// A third search sends a signal while a worker cancels the task, because its resend has completed (worker/W8).
+// Another variant sends a signal while a worker cancels the task, because its resend has completed (worker/W8).
 // Two more let one signal reach two claims: by a repeat after -type-from was set, and by two overlapping requests
 // while a second task starts. Exactly one task consumes it (claim/C31).
 //

@@ -230,8 +230,8 @@ func (r *records) id(rec record) id {
 	return next
 }
 
-// rename returns the id of a copy of the record "of" in which n is no longer the owner or, if write is set, the
-// last writer. It is called when process n forgets the random value by which it recognises its lease or its write.
+// rename models that process n forgets a nonce, and so no longer recognises its lease or its write. It returns the id
+// of a copy of r.list[of] in which noName replaces n in one field: writer if write is true, and otherwise owner.
 func (r *records) rename(of id, n name, write bool) id {
 	rec := r.list[of]
 	if !write && rec.owner != n || write && rec.writer != n {

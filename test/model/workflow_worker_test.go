@@ -17,9 +17,9 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// The search of workflows runs the real worker.Worker.Handle. Its next request depends only on its message and on
-// the responses so far, so the possible sequences of responses form a tree. To find the request at a new node, the
-// search runs Handle again and feeds it the responses on the path to that node.
+// The model checker for workflows runs the real worker.Worker.Handle. Handle's next request depends only on its message
+// and on the responses so far, so the possible sequences of responses form a tree. To find the request at a new node,
+// the checker runs Handle again and feeds it the responses on the path to that node.
 
 // node identifies the sequence of responses that a worker has received so far, as an index into the tree of all such
 // sequences. 0 is an idle worker.

@@ -1,7 +1,7 @@
 package mutation
 
-// diskMutants break the emulators' disk storage. Unlike other emulator defects they cannot be switched on at run
-// time, because only the storage's own tests should ever see it broken.
+// diskMutants break the emulators' disk storage. Other emulator defects have a run-time switch (control.Hub.Off).
+// These edit the source instead, because only the storage's own tests should ever run with broken storage.
 var diskMutants = []mutant{
 	{
 		"D1", "a group is acknowledged before it is synced", "../emulator/disk/log.go",

@@ -129,10 +129,12 @@ func (s *simulation) checkLedger(task string) {
 	}
 }
 
-// checkMessages limits how many messages of a task wait in the queue at once. The limit grows by one for each run,
-// each send by the producer or operator, each fault and each wake-up of a workflow. It also allows for a message
-// that the reconciler has resent and that acquires the claim before the original message does. That happens only
-// with a backlog, or if the simulation stops all processes for hours (plan.Morning and taskSpec.Dormant).
+// checkMessages checks that the number of a task's messages that wait in the queue at once stays within a limit. The
+// limit grows by one for each run, each send by the producer or operator, each fault and each wake-up of a workflow.
+//
+// A message that the reconciler has resent may acquire the claim before the original does, and the limit allows for
+// that too. It happens only with a backlog, or if the simulation stops all processes for hours (plan.Morning and
+// taskSpec.Dormant).
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {
@@ -142,8 +144,8 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	var last time.Time
-	// retried counts, by worker, the retry messages whose original message is not settled yet. Throttling delays
-	// that settlement.
+	// A worker sends a retry message before it settles the original, and throttling can delay that settlement. retried
+	// counts, by worker, the retry messages whose original is not settled yet. They do not count towards the limit.
 	retried := map[string]int{}
 	for _, e := range s.h.events {
 		if e.At.After(last) {
@@ -168,7 +170,8 @@ func (s *simulation) checkMessages(task string) {
 			}
 			queued += queueChange(&e)
 			switch {
-			// A redelivery shows that an original message was not settled, so count the retry messages as waiting.
+			// A redelivery shows that an original message was never settled. It stays in the queue with its retry
+			// message, so the messages in retried now count towards the limit.
 			case e.Kind == "delivered" && e.Delivery > 1:
 				clear(retried)
 			case isWorker(e.Client):

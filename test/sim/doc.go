@@ -13,7 +13,8 @@
 //	generate    turns a seed into a plan: the processes, tasks and timed actions and faults
 //	form_*      the kinds of handler: lists of steps in Go and YAML, lists with compensations, and workflows
 //	faults      the kinds of fault rule
-//	simulation  runs a plan; the file player performs the timed actions, one at a time
+//	simulation  runs a plan
+//	player      performs the plan's timed actions, one at a time
 //	vendor      the downstream, with its ledger of the effects that it has applied
 //	operator    the simulated operator, who uses the API or "taskctl standalone"
 //	witness     the record of every event, document version and call

@@ -201,8 +201,8 @@ func (s *simulation) sharedAt(taskType, state string) time.Time {
 	return time.Time{}
 }
 
-// knows reports whether a worker must have learned of a downstream outage. The first time is when the outage was
-// written to Cosmos DB, and the second is the moment in question.
+// knows reports whether a worker must have learned of a downstream outage by the time "at". The parameter "stored" is
+// when the outage was written to Cosmos DB.
 func (s *simulation) knows(worker string, stored, at time.Time) bool {
 	return s.h.lives[worker].started.After(stored) || at.Sub(stored) > defaultPoll+ownSuccess
 }
@@ -333,7 +333,8 @@ func (s *simulation) checkCredential() {
 			if v.did != isDown || v.sent.After(at) {
 				continue
 			}
-			// After this many rejections the worker's circuit breaker is already open, so later ones excuse no delay.
+			// Only a rejection that may have opened the circuit breaker allows the other workers to postpone a task.
+			// After this many rejections of one worker, its breaker is already open.
 			if rejected[v.worker]++; rejected[v.worker] > max(min(s.plan.Slots, 5), 2) {
 				continue
 			}

@@ -92,8 +92,9 @@ func (s *simulation) checkListAge(l listing) {
 	s.expect(checkListed, l.Warning != "" || l.requested.Sub(l.AsOf) <= 12*second, "the list of %s is as of %s, without a warning", clockTime(l.requested), clockTime(l.AsOf))
 }
 
-// checkListRows checks that no row of the execution list is older than the list's timestamp, AsOf. With faults of
-// Azure the check is looser, because the list's last read may have been slow, and older executions may be missing.
+// checkListRows checks that the execution list reflects every write before its timestamp, AsOf. The check is looser if
+// the simulation injects Azure faults, because the list's last read may have been slow, and older executions may be
+// missing.
 func (s *simulation) checkListRows(l listing) {
 	lags := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Entity == "executions" })
 	// Skip the check after replica lag or a clock jump. Without a change feed, the list finds changes by their _ts, so

@@ -54,7 +54,8 @@ func (s *simulation) deadLetterLeased(st step, op control.Op) {
 	s.mu.Unlock()
 	s.pause(r, st.For)
 	stop := s.consume(tasks, delivery.Reject("Broken", "by somebody else"))
-	for range 3 { // several duplicates, because the workers compete for them
+	// Send several duplicates, because a worker may receive some of them before the dead-lettering receiver does.
+	for range 3 {
 		s.repeatMessage(step{Kind: copies, Target: op.Key})
 	}
 	time.Sleep(30 * second)

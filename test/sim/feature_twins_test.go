@@ -43,7 +43,9 @@ type twinProgram struct {
 	Sleep time.Duration
 	Waits int
 	Fails bool // it fails after its waits
-	Undo  bool // the twin fails instead, and its compensation fails until the simulation has run for Sleep
+	// If Undo is set, the twin neither sleeps nor waits: it runs one step and fails. That step's compensation keeps
+	// failing until the simulation has run for the duration in Sleep.
+	Undo bool
 }
 
 type twinPayload struct{ For string }
@@ -132,7 +134,8 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	if program.Undo {
 		return 0, s.undoTwin(wf, s.start.Add(program.Sleep))
 	}
-	if program.Fails && program.Waits == 1 { // the others fail without an effect
+	// Charge in only some of the failing twins, so that twins fail both with and without an effect.
+	if program.Fails && program.Waits == 1 {
 		if err := chargeTwin(wf); err != nil {
 			return 0, err
 		}
@@ -155,7 +158,7 @@ func (s *simulation) replayTwins(st step) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	console := queueConsole{s}
-	letters, _ := console.list(ctx, st.Target) // after a fault, nothing is replayed
+	letters, _ := console.list(ctx, st.Target) // if the dead letters cannot be listed, none is replayed
 	for _, l := range letters {
 		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised"})
 		if err == nil && l.Verdict == deadletter.Safe && console.takesReplays() && console.resubmit(ctx, m) == nil {
@@ -218,6 +221,7 @@ func (s *simulation) signalTwin(st step, messageType string, unlisted bool) {
 }
 
 // twinState describes what became of one signal and of the tasks with its business key, according to their claims.
+// A "resend" is the task with the present id: its message was first handled after -type-from was set.
 type twinState struct {
 	receivers []string  // the started claims that have ever had the signal
 	consumers []string  // those of them whose workflow function got the signal
@@ -254,7 +258,8 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			if v.id == present && v.doc.Status == "COMPLETED" && completed.IsZero() {
 				completed = c.at
 			}
-			// A worker may have read the resend's claim shortly before that completed.
+			// A failed task may still run again for a minute after the resend has completed, because its worker may
+			// have read the resend's claim just before the completion.
 			if old != nil && old.Status == "FAILED" && old.Workflow.Undoing == "" && v.doc.held() && !completed.IsZero() {
 				state.restarted = state.restarted || c.at.Sub(completed) > time.Minute && !planned[twinsPlan](s.plan).Programs[v.id].Undo
 			}

@@ -116,7 +116,8 @@ func (c *choice) anyType() string {
 }
 
 // shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail. The
-// time is only for the statistics of feature pairs: tasks submitted before it count as affected by the current feature.
+// parameter "before" matters only for the statistics of which features are tested together: a task that is submitted
+// before that time counts as affected by the current feature.
 func (c *choice) shareType(before time.Duration, change func(*taskType)) {
 	name := c.anyType()
 	change(c.plan.Types[name])

@@ -44,9 +44,11 @@ func (i *inspection) claimRead(e *control.Event) {
 	g.readBack = true
 }
 
-// disturbed records that a fault has hit a client, which excuses it from working on the claims that it has acquired. A
-// fault in a claim write is no excuse until the client has read the claim back. Such a fault may have lost the response
-// to the acquisition, and checkUsed tests that the worker recovers from exactly that.
+// disturbed records that a fault has hit a client. checkUsed then no longer requires the client to work on the claims
+// that it has acquired.
+//
+// The exception is a fault in a claim write, before the client has read the claim back. That fault may have lost the
+// response to the acquiring write, which is the very case that checkUsed tests.
 func (i *inspection) disturbed(client, operation string) {
 	for _, s := range i.claims {
 		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {
@@ -55,8 +57,9 @@ func (i *inspection) disturbed(client, operation string) {
 	}
 }
 
-// deliveredAgain handles another delivery of a task to the worker that has acquired its claim but not read it
-// back. The worker's next read may belong to the new delivery, so checkUsed must skip that acquisition.
+// deliveredAgain handles another delivery of a task to a worker that has acquired the task's claim and has not read it
+// since. The worker's next read would normally show that it knows of the acquisition. Now that read may belong to the
+// new delivery, so checkUsed must skip the acquisition.
 func (i *inspection) deliveredAgain(e *control.Event, id string) {
 	if s := i.claimOfTask(id); s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
 		s.acquisition.excused = true

@@ -60,9 +60,11 @@ type resolution struct {
 
 // listedLetter is one row of the dead-letter list that an operator sees.
 type listedLetter struct {
-	run             int
-	current         bool // the dead letter belongs to the task's last run
-	unidentified    bool // the claim was not found, as for a duplicate that Service Bus dead-lettered; a replay finds it
+	run     int
+	current bool // the dead letter belongs to the task's last run
+	// unidentified is set if the listing could not find the message's claim, for example for a duplicate that Service
+	// Bus dead-lettered. If the message is replayed, the worker finds the claim.
+	unidentified    bool
 	reason, verdict string
 }
 
@@ -132,8 +134,9 @@ type failureSeen struct {
 }
 
 // maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe to
-// replay, so without a limit its task type would get new messages for ever. If the type's circuit breaker is also open,
-// its lost tasks are then listed as overdue only after 24 hours, too late for the operator to resend them.
+// replay, so without a limit its task type would get new messages for ever. If the type's circuit breaker is open,
+// workers would keep holding those messages back. While they do, a task of that type whose message was lost is listed
+// as overdue only after 24 hours. That is too late for the operator to resend it.
 const maxBulkReplays = 12
 
 // round lets the operator inspect and handle every task once. It reports whether any task is unfinished.

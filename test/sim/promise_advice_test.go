@@ -137,9 +137,9 @@ func (s *simulation) observeStranded(r taskReport) {
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
 		return // Versioned task types are exempt: they rename a step without Patched, so their tasks may have to wait.
 	}
-	// Restart the time limit that is checked below, unless the task needs a different handler version. Also
-	// restart it for a workflow with nothing left to run. The operator replays such a workflow only once, possibly
-	// before all workers have the new code.
+	// The time limit below counts from the report in w.stranded, so storing r restarts it. The limit runs only while
+	// the task needs a different handler version. A workflow with nothing left to run is exempt, because the operator
+	// replays it only once, possibly before all workers have the new code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
 		w.stranded[r.id] = r
 	}

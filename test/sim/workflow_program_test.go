@@ -37,7 +37,7 @@ type instruction struct {
 	Blank    bool // the operator resolves the step with an empty JSON object
 	Optional bool // the workflow continues if this step is rejected or this wait times out
 	Branch   bool // the previous instruction's outcome decides whether this instruction runs
-	Added    bool // the equivalent handlers that checkForms compares lack this instruction
+	Added    bool // an extra instruction, ignored when the workflow is compared with other kinds of handler
 	Patch    bool // only a later release has this instruction, guarded by wf.Patched
 	Lead     int  // if Patch is set: Patched is called this many instructions earlier
 	Signal   string

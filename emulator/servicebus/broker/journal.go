@@ -56,8 +56,8 @@ type Record struct {
 	Entity *Description
 }
 
-// Stored is the persisted form of a message. A reserved message is stored as available, because no client has seen
-// it yet.
+// Stored is the persisted form of a message. A message that is assigned to a consumer but not yet delivered
+// (Reserved) is stored as Available, because no client has seen it.
 type Stored struct {
 	Message        *Message
 	SequenceNumber int64
@@ -74,7 +74,7 @@ type Stored struct {
 	Token       Token
 	LockedUntil time.Time
 	Client      string
-	Changes     map[string]any // never changed in place
+	Changes     map[string]any // application properties set since the send; copy the map before changing it
 }
 
 // Description contains the configuration and timestamps of a queue, topic or subscription, whichever is not nil. A

@@ -146,9 +146,9 @@ func (f *findings) spans(inside []envelope, root envelope) {
 	}
 }
 
-// operationsOf counts the operations (traces) that contain the task's spans. The string is the ID of the task's
-// original trace. A span in another trace is ignored if it links to the original, as the span of a suppressed duplicate
-// delivery does.
+// operationsOf counts the operations (traces) that contain the task's spans. The argument "first" is the ID of the
+// task's original trace. A span in another trace is ignored if it links to the original, as the span of a suppressed
+// duplicate delivery does.
 func operationsOf(all []envelope, first string) int {
 	found := map[string]bool{}
 	for _, e := range all {

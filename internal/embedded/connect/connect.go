@@ -12,7 +12,7 @@ import (
 )
 
 // To points settings at the emulators and returns the transports that reach them.
-// Fault rules and events refer to the service as id.
+// The argument id is the service's name in the emulators' fault rules and event log.
 func To(e *embedded.Emulators, s *process.Settings, id string) process.Deps {
 	s.ID, s.ConnectionString, s.Endpoint, s.CosmosKey = id, embedded.ConnectionString("bus.example"), e.Endpoint, cosmos.EmulatorKey
 	return process.Deps{Dial: e.ServiceBus.Dial, Management: inprocess.Transport(e.ServiceBus.Admin()), CosmosTransport: e.Cosmos.Transport()}

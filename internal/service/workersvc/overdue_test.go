@@ -342,8 +342,9 @@ func TestOverdue_LostDeadLetterIsListedWithoutAnAlert(t *testing.T) {
 	}
 }
 
-// A task fails again in run 2, a replay, and a failover then loses the next replay. The message that the producer
-// resends is for run 1, but must still leave a dead letter that an operator can discard or replay.
+// A failed task is replayed, and fails again in run 2. It is replayed once more, but a failover loses that message.
+// The producer then resends the original message. Although that message is for run 1, it must leave a dead letter that
+// an operator can discard or replay.
 func TestOverdue_LostReplayOfALaterRun(t *testing.T) {
 	withRejectedOrder(t, plainQueue, func(s *shop) {
 		s.open.Store(false)

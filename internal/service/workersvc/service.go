@@ -63,7 +63,8 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		cfg.ChangeDeps(&deps)
 	}
 	if len(cfg.Handlers) == 0 && cfg.HandlersFile == "" && cfg.HandlersYAML == nil {
-		// The worker has only projections, which cannot be paused. Without the poll, it needs no claims container.
+		// The worker has only projections, which cannot be paused. So do not poll for paused task types. The worker
+		// then needs no claims container.
 		cfg.PausePoll = 0
 	}
 	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
