@@ -20,9 +20,9 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// An earlier release could mistake a gateway's error for the downstream's response. The changelog has a query that
-// finds the affected tasks. To produce such claims with the current release, this test's YAML handler explicitly
-// tests for the gateway's HTTP status.
+// An earlier release could mistake a gateway's error, such as a 504, for the downstream's response. The changelog has a
+// query that finds the affected claims. To make the current release write such claims, this test's YAML handler
+// explicitly treats 429 as a success and 504 as a rejection.
 func TestChangelog_QueryFindsTheVerdictsOfGatewayErrors(t *testing.T) {
 	changelog, err := os.ReadFile("CHANGELOG.md")
 	if err != nil {

@@ -102,8 +102,8 @@ func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn fun
 // Step gives later steps typed access to a step's result.
 type Step[P, R any] struct{ name string }
 
-// Result returns the step's stored result. Any error is [Permanent], which tells the worker that the calling step
-// applied nothing. So a later step must call Result before it calls its own downstream.
+// Result returns the step's stored result. A later step must call Result before it calls its own downstream. The reason
+// is that every error from Result is [Permanent], which tells the worker that the later step applied nothing.
 func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	stored, done := t.results[s.name]
 	switch {

@@ -23,13 +23,13 @@ type registration struct {
 	handler.Handler
 	worker   *Worker
 	options  options
-	stepwise bool    // created by HandleSteps
+	stepwise bool    // the task type was registered with HandleSteps
 	errs     []error // errors from adding steps; the worker reports them when it validates its handlers
-	funcs    []any   // the steps' typed functions, which Invoke calls
+	funcs    []any   // the user's function for each step, so that a test can call it through Invoke
 
-	// lastResult describes the result type of the step that was added last. When another step is added, lastResult
-	// becomes the earlier step's Expects, against which an operator's resolve is checked. The final step has no
-	// Expects.
+	// lastResult describes the result type of the step that was added last. Adding the next step copies lastResult to
+	// the earlier step's Expects field, so the final step has no Expects. If an operator resolves a step, the result
+	// that the operator supplies is checked against Expects.
 	lastResult shape.Example
 }
 

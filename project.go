@@ -40,8 +40,8 @@ type Projection[E any] struct {
 	// is applied, in any order, and receipts never expire.
 	Version func(E) int64
 
-	// Ordered makes [ProjectAndSend] send the messages of one entity to each session in the order
-	// in which their events were applied, by any worker. Every message needs a SessionID.
+	// Ordered makes [ProjectAndSend] send an entity's messages in the order in which their events were applied, even if
+	// different workers applied them. The order holds within each session, so every message needs a SessionID.
 	Ordered bool
 }
 

@@ -63,7 +63,8 @@ func TestProjectAndSend_OrderedCostsOneRequestPerEvent(t *testing.T) {
 	requests := map[bool]int{}
 	for _, ordered := range []bool{false, true} {
 		inRelayWorld(t, sendsNumbers(ordered, new("s")), func(w *relayWorld) {
-			// Start between two polls of the outbox relay, so that no poll is counted. The next is over a second away.
+			// Start between two polls of the outbox relay, so that their requests are not counted. After this sleep,
+			// the next poll is over a second away.
 			time.Sleep(200 * time.Millisecond)
 			w.fault("servicebus send", control.Rule{Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 			from := w.Hub.Last()

@@ -34,8 +34,8 @@ type Outgoing struct {
 // An event may send 98 messages of up to 255 KiB each, or 97 with Ordered. If any message is invalid, nothing is
 // written and the event is dead-lettered.
 //
-// While the destination queue or topic, or the role Azure Service Bus Data Sender, is missing, the messages stay in
-// the container, and the worker logs an error.
+// If the destination queue or topic does not exist, or the worker lacks the role Azure Service Bus Data Sender, the
+// worker logs an error. The messages stay in the container until that is fixed.
 func ProjectAndSend[S, E any](w *Worker, p Projection[E], apply func(state S, event E) (S, []Outgoing, error)) *States[S] {
 	if apply == nil {
 		return Project[S](w, p, nil)

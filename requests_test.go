@@ -73,8 +73,8 @@ func send(ctx context.Context, client *http.Client, request string) (int, error)
 
 var errDeclined = errors.New("declined")
 
-// sendsThenFails makes the requests in order, except that one ending in " &" runs in the
-// background and "wait" waits for those. It ignores their results.
+// sendsThenFails returns a handler that makes the requests in order, ignores their results, and returns a Permanent
+// error. As in a shell, a request that ends in " &" runs in the background, and "wait" waits for all such requests.
 func sendsThenFails(requests ...string) func(context.Context, intTask) (int, error) {
 	return func(ctx context.Context, t intTask) (int, error) {
 		var background sync.WaitGroup
@@ -234,8 +234,9 @@ func TestHTTPClient_FindsTheCallOfARequestWithoutItsContext(t *testing.T) {
 		shared       bool
 		rejectedTask string
 	}{
-		"Task.HTTPClient":   {false, "none"},
-		"Worker.HTTPClient": {true, "unknown"}, // the shared client cannot tell which of the tasks sent a request
+		"Task.HTTPClient": {false, "none"},
+		// The shared client cannot tell which task's response was lost, so the rejected task's effect is unknown too.
+		"Worker.HTTPClient": {true, "unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			oneeffecttest.Run(t, oneeffecttest.Options{Downstream: scripted(), Register: func(w *oneeffect.Worker) {
@@ -318,7 +319,7 @@ func TestFromStatus_FollowsTheRulesOfCheckResponse(t *testing.T) {
 		status int
 		header http.Header
 		err    error
-		want   string // the result of a task that is limited to one try, and whose second call would succeed
+		want   string // the effect, and the delay before any second call; the task has one try, and a second call succeeds
 	}{
 		"success":     {201, nil, nil, "applied after 0s"},
 		"undecodable": {200, nil, errDeclined, "unknown after 0s"},

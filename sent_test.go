@@ -154,8 +154,8 @@ func TestSent_NamesWhatCarriedTheKey(t *testing.T) {
 	}
 }
 
-// An execution must show the key that every step sent, although this workflow makes more calls than a claim's history
-// lists for one attempt.
+// A claim's history lists only a limited number of calls for each attempt, and this workflow makes more. The execution
+// must still show the key that every step sent.
 func TestSent_OfAGoWorkflow(t *testing.T) {
 	type task = oneeffect.Task[int]
 	given := map[string]string{}

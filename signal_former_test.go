@@ -77,7 +77,7 @@ func TestSignal_OutlastsTheSleepOfAFormerClaimAndIsReadOnce(t *testing.T) {
 		r.expect("order 7", " = too dear")
 
 		r.produce("7", `{"month":0}`)
-		r.expect("", "") // the new task with the same key gets no signal
+		r.expect("", "") // the new task with the same key gets no signal, so it has no result yet
 	})
 }
 
@@ -87,7 +87,9 @@ func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
 		r.startUnrecorded(`{"month":1,"note":"other"}`)
 		w := r.deploy("t", ".body.note")
 		r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
-		r.startUnrecorded(`{"month":1,"note":"t"}`) // This message is dead-lettered: the claim id that it had under the earlier settings belongs to the first message.
+		// This message has the same Subject and key as the first, and so the same former claim id. That claim belongs
+		// to the first message, so this one is dead-lettered.
+		r.startUnrecorded(`{"month":1,"note":"t"}`)
 		r.Must(w.Signal(r.Context(), signalOf("cancel", "e2")))
 		if c := r.claim("order 7"); len(c.Signals) > 0 {
 			r.t.Errorf("the task of type other got %v", c.Signals)
@@ -95,9 +97,9 @@ func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
 	})
 }
 
-// startTwins starts two tasks with one key and different Subjects, which a signal's sender cannot know (see
-// startUnrecorded). Each sleeps for the given time, and then waits for a signal for an hour. A task whose sleep is one
-// minute skips that wait.
+// startTwins starts two tasks with one key and different Subjects. A signal's sender cannot compute their claim ids
+// (see startUnrecorded). Each task sleeps for its given time, and then waits up to an hour for a signal. A task whose
+// sleep is one minute skips that wait.
 func (r *renewals) startTwins(first, second time.Duration) {
 	r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
 		wf.Sleep("trial", time.Duration(wf.Payload.Month)*time.Minute)
@@ -144,7 +146,8 @@ func TestSignal_RepeatReachesNoSecondTaskWithTheKey(t *testing.T) {
 			r.expect("order 7", " = too dear")
 			r.expect("order 7 again", " = too dear")
 
-			r.startWithSubject("order 7 later", `{"month":0}`) // starts a task with the present id
+			// A third task with the same key starts under the present id. It must not get the repeated signal e1.
+			r.startWithSubject("order 7 later", `{"month":0}`)
 			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
 			r.expect(map[string]string{`"t"`: "t"}[typeFrom], "")
 
@@ -169,7 +172,8 @@ func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
 		fleet, err := db.Fleet(r.Context())
 		r.Must(err)
 		operator := &standalone.Operator{Source: standalone.Source{Queue: "in"}, Claims: db.Claims(), Records: db.Finder(), Fleet: fleet, Timeout: time.Minute}
-		for _, messageType := range []string{"order 7", "t", "order 7"} { // the task's claim, the placeholder, and the claim again
+		// Send three signals by claim id: to the task's claim, to the placeholder claim ("t"), and to the task's again.
+		for _, messageType := range []string{"order 7", "t", "order 7"} {
 			_, err := operator.Signal(r.Context(), r.claim(messageType).ID, standalone.SignalRequest{Name: "cancel", Value: []byte(strconv.Quote(messageType))})
 			r.Must(err)
 		}

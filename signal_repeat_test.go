@@ -11,15 +11,17 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// signalType sends the signal "cancel" with the idempotency key "e1" to the task with a message type.
+// signalType sends the signal "cancel", with the idempotency key "e1", to the task that has the given message type. The
+// sender is a new worker whose -type-from setting is typeFrom.
 func (r *renewals) signalType(typeFrom, messageType string) {
 	s := signalOf("cancel", "e1")
 	s.MessageType = messageType
 	r.Must(r.newWorker("t", typeFrom).Signal(r.Context(), s))
 }
 
-// Two sleeping tasks have the same key, and one has a signal. The signal is repeated after -type-from was set. Its
-// sender cannot see the first copy, and stores a second. Only one task may consume the signal (claim/C31).
+// Two sleeping tasks have the same business key, and the first gets a signal. Then -type-from is set, and the signal is
+// sent again. The sender cannot find the first task's claim (see startTwins), so it stores the signal in the second
+// task's. Only one task may consume the signal (claim/C31).
 func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 	for _, typeFrom := range []string{"none", `"t"`} {
 		withRenewals(t, func(r *renewals) {
@@ -40,9 +42,9 @@ func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 	}
 }
 
-// Two tasks have the same key. The first gets a signal during its sleep, and so consumes it without waiting. The signal
-// is repeated after -type-from was set. It reaches the second task only if that flag gives the two tasks different
-// types (claim/C31).
+// Two tasks have the same business key. The first gets a signal during its sleep, so its WaitForSignal returns at once.
+// Then -type-from is set, and the signal is sent again. If that flag gives both tasks the same type, the repeat is a
+// duplicate, and must not reach the second task. If it gives them different types, it must (claim/C31).
 func TestSignal_RepeatFindsATaskThatNeverWaited(t *testing.T) {
 	for typeFrom, want := range map[string]string{"none": "", `"t"`: "", `if .body.month == 0 then "t" else "other" end`: " = too dear"} {
 		withRenewals(t, func(r *renewals) {
@@ -72,8 +74,9 @@ func TestSignal_SentToEachTaskIsConsumedByEach(t *testing.T) {
 	}
 }
 
-// Two requests send the same signal. While the first is still writing it to a claim with a former id, a new task with
-// the same key starts, and gets the signal from the second. Only one task may consume it (claim/C31).
+// Two requests send the same signal. The slow one is still writing it to an old task's claim, which has a former id.
+// Meanwhile a new task with the same business key starts, and gets the signal from the other request. Only one task may
+// consume the signal (claim/C31).
 func TestSignal_OverlappingRequestsAreConsumedOnce(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.startTwins(0, time.Minute)
@@ -120,7 +123,7 @@ func TestSignal_RepeatPassesATaskThatFailedWithoutConsumingIt(t *testing.T) {
 		r.signalType("", "order 7")
 		r.startWithSubject("order 7", `{}`)
 		r.deploy("t", "none")
-		r.signalType("none", "t") // succeeds, because the only task has the signal
+		r.signalType("none", "t") // accepted as a repeat: the only task so far has failed, but its claim holds the signal
 		r.startWithSubject("resend", `{}`)
 		r.signalType("none", "t")
 		time.Sleep(2 * time.Minute)

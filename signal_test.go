@@ -155,7 +155,7 @@ func TestSignal_RepeatSendsAFailedWakeUp(t *testing.T) {
 			r.Must(webhook.Signal(r.Context(), signalOf("skip", "e1")))
 			r.expect("t", "1/charge 2/charge/round/2")
 		}
-		time.Sleep(10 * time.Minute) // the wait timeouts of both rounds so far pass
+		time.Sleep(10 * time.Minute) // let the timeouts of the waits in rounds 1 and 2 expire
 		r.Must(webhook.Signal(r.Context(), signalOf("cancel", "e2")))
 		r.expect("t", "1/charge 2/charge/round/2 3/charge/round/3 = too dear")
 	})
@@ -167,8 +167,8 @@ func TestSignal_FindsAClaimUnderItsFormerID(t *testing.T) {
 			r.deploy("t", "")
 			r.start()
 			w, s := r.deploy("t", typeFrom), signalOf("skip", "e1")
-			// If messages have a type, first signal another type with the same key and handler. The running task must
-			// not get that signal.
+			// If messages have a type, first send a signal to the same key but another message type. The running task
+			// must not get that signal, although its handler serves both types.
 			if s.MessageType = "new.other"; messageType != "" {
 				r.Must(w.Signal(r.Context(), s))
 			}

@@ -16,7 +16,8 @@ import (
 )
 
 // sendWindow is how long Workflow.Send may repeat a message. A consumer recognises a repeat only while it retains the
-// claim, 30 days by default. That covers these 7 days, plus a task's lifetime of 21 days in the consumer's queue.
+// claim, 30 days by default. That is long enough for a repeat that is sent after 7 days, and then waits in the
+// consumer's queue for a task's whole lifetime of 21 days.
 const sendWindow = 7 * 24 * time.Hour
 
 // Send is a step that sends m to a queue or topic of the worker's namespace, at least once. Every
@@ -37,7 +38,7 @@ func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) 
 	encoded, err := outgoing.Encode(queueOrTopic, m)
 	if err != nil {
 		wf.stop(name, err)
-		return err // reached only in a deferred function; elsewhere, stop does not return
+		return err // wf.stop ends the workflow function, and returns only if Send was called from a deferred function
 	}
 	own := ownID(m)
 	route := handler.Route{Sent: handler.StorableSent(handler.Sent{Key: own, KeyIn: "MessageID", Downstream: queueOrTopic})}
@@ -46,7 +47,9 @@ func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) 
 	}
 	return stepError(name, wf.ask(handler.Request{Kind: handler.AskStep, Step: handler.Step{
 		Name: name, Idempotent: true, KeyWindow: sendWindow, Timeout: wf.registration.StepTimeout, Body: new(m.Body), Entity: queueOrTopic, Route: route,
-		Digest: message.PlanDigest("send", queueOrTopic, own), // The digest includes the caller's MessageID, because a repeat under another ID would be a second message.
+		// With the caller's MessageID in the digest, a worker does not repeat the step if that ID has changed. A repeat
+		// under another ID would be a second message.
+		Digest: message.PlanDigest("send", queueOrTopic, own),
 		Call: func(ctx context.Context, c handler.Call) handler.Outcome {
 			m := encoded
 			m.ID = cmp.Or(own, message.DeriveID(c.Key))

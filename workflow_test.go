@@ -56,7 +56,9 @@ func runWorkflow(t *testing.T, fn func(*flow) (string, error), opts ...oneeffect
 }
 
 func TestWorkflow_RunsEachStepOnceAcrossWaits(t *testing.T) {
-	runs, runsAtEnd := 0, 0 // runsAtEnd is needed because oneeffecttest runs the workflow function again after it has finished
+	// runsAtEnd is the value of runs when the workflow function first reaches its end. oneeffecttest runs the function
+	// again afterwards, and those runs must not count.
+	runs, runsAtEnd := 0, 0
 	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
 		runs++
 		text, _ := oneeffect.RunStep(wf, "charge", idempotent, post("charge"))

@@ -23,8 +23,8 @@ type ReplayOptions struct {
 	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you have confirmed in the downstream that the call had no effect
 	NewKey               bool   `json:"newKey,omitzero"`               // use a new idempotency key, if the downstream stored a rejection under the old one
 
-	// Payload, unless empty or null, is JSON that replaces the execution's payload. The claim must prove that
-	// nothing was applied: see Eligibility.RepairAllowed. Payload is a string so that ReplayOptions can be
+	// Payload, unless empty or null, is JSON that replaces the execution's payload. That is allowed only if the claim
+	// proves that nothing was applied: see Eligibility.RepairAllowed. Payload is a string so that ReplayOptions can be
 	// compared with ==.
 	Payload string `json:"-"`
 

@@ -276,7 +276,8 @@ func (e *emulators) serve(life context.Context, listeners []*listener, stdout io
 		end(e.store.Err())
 	case <-ctx.Done():
 	}
-	e.hub.Close() // first, to release handlers that a fault rule holds or that wait for an event
+	// Close the hub before waiting. That unblocks the handlers that a fault rule holds, or that wait for an event.
+	e.hub.Close()
 	serving.Wait()
 	if life.Err() != nil {
 		return nil

@@ -208,7 +208,8 @@ func TestShutdown_WithPendingRequests(t *testing.T) {
 	ask("POST", "downstream", "/customers", `{}`)
 	ask("POST", "downstream", "/letters", `{}`)
 	ask("GET", "control", "/control/rules/none-such?for=reached&wait=5m", "")
-	if err := <-waiting; err != nil { // the request for an unknown rule returns immediately
+	// Of these three requests, only the one for the unknown rule returns now. The two POSTs stay pending.
+	if err := <-waiting; err != nil {
 		t.Error(err)
 	}
 	p.want(200, "GET", "control", "/control/rules/late?for=reached&wait=30s", "")

@@ -41,7 +41,7 @@ var incidents = []incident{
 		time.Sleep(10 * time.Minute)
 		s.startWorker("second")
 		return func() {
-			s.sent-- // makes the next message reuse the previous message's key
+			s.sent-- // resend the lost task: this gives the next message the previous message's key
 			s.send(1, "remind")
 		}
 	}},

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// A mistake in test/long.txt would silently take a test out of CI. go test accepts a name that matches no
-// test, and make test skips a listed name in every package that has a test of that name.
+// test/long.txt lists the tests that "make test" leaves to other CI steps. Two mistakes in it would silently take a
+// test out of CI. One is a name that matches no test, which "go test" accepts. The other is a name that an unlisted
+// package also uses, because "make test" skips a listed name in every package.
 func TestLongTests_EachRunsInOneStep(t *testing.T) {
 	root := os.DirFS("..")
 	table, err := fs.ReadFile(root, "test/long.txt")

@@ -14,7 +14,7 @@ import (
 // it. Only rows for which lower is better can have a baseline.
 type record struct {
 	Row       string  `json:"row"`
-	Than      string  `json:"than,omitempty"` // if set, names a second row; the baseline is then for the ratio of Row to that row in each round
+	Than      string  `json:"than,omitempty"` // an optional second row; the baseline then applies to the ratio Row/Than, per round
 	Recorded  float64 `json:"recorded"`       // the median
 	Tolerance float64 `json:"tolerance"`      // allowed increase, as a fraction of Recorded
 	Why       string  `json:"why,omitempty"`
@@ -53,9 +53,9 @@ func readRecords(path string) (records []record, err error) {
 	return records, nil
 }
 
-// guard returns an error for each benchmark that was not measured, or exceeds its baseline plus tolerance. It
-// compares the lower end of the median's confidence interval, so noise on a busy machine widens the interval
-// instead of failing the run.
+// guard returns an error for each benchmark that was not measured, or exceeds its baseline plus tolerance. A benchmark
+// exceeds that limit only if the whole confidence interval of its median does. Noise on a busy machine thus widens
+// the interval instead of failing the run.
 func (t *Table) guard(out io.Writer, path string, records []record) error {
 	var worse []error
 	for _, r := range records {
@@ -92,10 +92,9 @@ func (t *Table) turns(r record) ([]float64, bool) {
 	return ratios(row, t.Find(r.Than))
 }
 
-// interval returns a confidence interval of at least 95% for the median, so the median is above its lower end with at
-// least 97% confidence. As in the sign test, it runs from the k-th smallest sample to the k-th largest and
-// assumes no particular distribution. With fewer than six samples no interval reaches 95%, and it returns
-// their full range.
+// interval returns a confidence interval of at least 95% for the median. Taken alone, its lower end holds with at least
+// 97% confidence. As in the sign test, the interval runs from the k-th smallest sample to the k-th largest and assumes
+// no particular distribution. With fewer than six samples no interval reaches 95%, and the result is their full range.
 func interval(samples []float64) (low, high float64) {
 	sorted := slices.Sorted(slices.Values(samples))
 	n := len(sorted)

@@ -65,7 +65,7 @@ func (c Call) requestsToken() bool {
 var readingPath = regexp.MustCompile(`(?i)/(\w*token|login|auth|authenticate|search|query)/?$`)
 
 // writes reports whether a request is meant to have an effect, unlike a read, a search or a request for an access
-// token. A fake downstream may count effects even for those.
+// token. It judges by the request alone, because a fake downstream may count an effect even for a read.
 func (c Call) writes() bool {
 	return !isRead(c.Method) && !c.requestsToken() && !readingPath.MatchString(c.URL.Path)
 }

@@ -88,7 +88,9 @@ func (o *observation) judgeEnd(clean *observation) *finding {
 	for _, c := range o.claims {
 		was := findClaim(clean.claims, c.ID)
 		if stopped && o.scenario.sessions() && o.rejectedByDownstream(c) {
-			continue // this task may need the effect of the session's earlier task, which was dead-lettered
+			// An earlier task was dead-lettered. In a session, this task may depend on that task's effect, so the
+			// downstream may be right to reject it.
+			continue
 		}
 		if found := o.judgeTask(c, clean); found != nil {
 			return found
@@ -106,7 +108,8 @@ func (o *observation) judgeEnd(clean *observation) *finding {
 		return &finding{fewer, o.whyLost(clean)}
 	case !slices.Equal(o.states, clean.states):
 		found := &finding{problem: fmt.Sprintf("the final states are\n  %s\nwant\n  %s", strings.Join(o.states, "\n  "), strings.Join(clean.states, "\n  "))}
-		if o.scenario.hasOneOrder() { // otherwise the fault may have reordered the events
+		// Blame the projection only if the order of the messages is fixed. Otherwise the fault may have reordered them.
+		if o.scenario.hasOneOrder() {
 			found.cause = whyImpure
 		}
 		return found
@@ -133,8 +136,8 @@ func (o *observation) judgeTask(c claim.Claim, clean *observation) *finding {
 	case c.Effect() != journal.EffectUnknown && o.mayFailUnapplied(c):
 	case c.Effect() != journal.EffectUnknown:
 		return &finding{fmt.Sprintf("the task failed as not applied, with effect %s, after %d effects: %s", c.Effect(), o.effects, describeFailure(c)), o.whyFailed(c)}
-	// The outcome may stay unknown if the call cannot be repeated, or if the downstream rejects the step anyway. A
-	// rejection does not show whether the earlier call was applied.
+	// An unknown outcome is acceptable if the call cannot be repeated. It is also acceptable if the downstream rejects
+	// the step even without faults, because a rejected retry does not show whether the earlier call was applied.
 	case !c.Repeatable(), clean.rejectedIn(round{c.ID, c.Round()}, pending.Name):
 	default:
 		return &finding{"an idempotent task failed after one fault: " + describeFailure(c), o.whyFailed(c)}
@@ -150,8 +153,8 @@ func (o *observation) rejectedByDownstream(c claim.Claim) bool {
 }
 
 // mayFailUnapplied reports whether the injected fault may make a correct handler fail the task of c as "not applied".
-// That is so after a 409. An at-most-once step cannot retry, so it may also fail after a 429, or after a fault in a
-// request that only reads.
+// Any step may treat an injected 409 as a rejection. An at-most-once step cannot retry, so it may also fail after a
+// 429, or after a fault in a request that only reads.
 func (o *observation) mayFailUnapplied(c claim.Claim) bool {
 	if o.fault.rule.Status == http.StatusConflict {
 		return true
@@ -170,9 +173,9 @@ func sameEnd(c, was claim.Claim) bool {
 	return c.Failure != nil && was.Failure != nil && c.Failure.Reason == was.Failure.Reason && c.Failure.Outcome == was.Failure.Outcome && at.Name == wasAt.Name
 }
 
-// compensatedByFault reports whether the workflow of claim c has wrongly started its compensations: either it
-// compensates nothing in the run without faults, or a step's outcome is still unknown. The argument "was" is the
-// claim from the run without faults.
+// compensatedByFault reports whether the workflow of claim c has wrongly started its compensations. Starting them is
+// wrong if the run without faults, whose claim is the argument "was", compensates nothing. It is also wrong while a
+// step's outcome is unknown.
 func compensatedByFault(c, was claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Undoing == "" {
 		return false
@@ -202,8 +205,8 @@ func compareEndpoints(got, want map[string]int) (more, fewer string) {
 	return more, fewer
 }
 
-// unexpectedLetter returns the first unexpected dead letter, or nil. A dead letter is expected if a task failed with
-// its reason in clean, the run without faults, and with the effect that Scenario.WantFailure specifies.
+// unexpectedLetter returns the first unexpected dead letter, or nil. A dead letter is expected if a task also failed
+// for the same reason in the run without faults ("clean"). That failure must have the effect in Scenario.WantFailure.
 func (o *observation) unexpectedLetter(clean *observation) *DeadLetter {
 	for _, letter := range o.dead {
 		if !slices.ContainsFunc(clean.claims, func(c claim.Claim) bool {

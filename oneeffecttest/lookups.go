@@ -47,8 +47,8 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 			continue
 		}
 		if o, sent := steps.dryRun(s.ctx, lookup, stranger(e.input), nil); o.Kind == handler.Applied && len(sent) > 0 {
-			// Blame the lookup only if it sends the same requests for both tasks. Otherwise the test's downstream may be
-			// ignoring the lookup's filter.
+			// Blame the lookup only if it sends the same requests for both tasks. If the requests differ, the lookup
+			// may be correct, and the test's downstream may be ignoring the search filter.
 			if _, own := steps.dryRun(s.ctx, e.step.Lookup, e.input, nil); slices.Equal(sent, own) {
 				return &finding{fmt.Sprintf("the lookup of %s found an effect for a task with another ID and payload, which has made no call: %.300s", e.name(), sent[0]), whyFalseMatch}
 			}
@@ -100,8 +100,8 @@ func (s *System) lookupOfStranger(e ending) handler.Func {
 	s.paths.mu.Unlock()
 	if run == nil {
 		if e.workflow && !e.sameStep(s.downstream.steps.ended()[0].invocation) {
-			// This is a YAML workflow, and not its first step. The step's lookup is bound to the earlier results of the
-			// original task, so it cannot be run for another task.
+			// This is a later step of a YAML workflow. Its lookup function has captured the results of the original
+			// task's earlier steps, so it cannot be run for another task.
 			return nil
 		}
 		return e.step.Lookup
@@ -131,7 +131,8 @@ func alter(text []byte) []byte {
 	return mapLeaves(text, alterText)
 }
 
-// alterText changes the last digit or letter, so that an ID, a date or an address stays valid.
+// alterText returns a slightly different text, such as "A-16" for "A-17". It changes only the last digit or letter, so
+// that an ID, a date or an address stays valid.
 func alterText(s string) string {
 	const from, to = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ", "1212345678baaaaaaaaaaaaaaaaaaaaaaaaaBAAAAAAAAAAAAAAAAAAAAAAAAA"
 	i := strings.LastIndexAny(s, from)

@@ -16,8 +16,9 @@ import (
 const whyDiverged = "the function depends on more than its payload and its steps' results. " +
 	"Read the clock, random values and shared variables in a ReadOnly step and use its result, and sort the keys of a map. If the test changes the function, guard the change with Patched."
 
-// reruns is how often a workflow function is run again to check that it is deterministic. A range over a map of
-// two keys changes its order in one run of eight, so only about one test in 600,000 misses such a loop.
+// reruns is how many times a workflow function is run again to check that it is deterministic. For example, a range
+// over a map of two keys has its usual order in 7 of 8 runs. The chance that all 100 reruns have that order, and so
+// miss the bug, is about 1 in 600,000.
 const reruns = 100
 
 // mismatch returns an error if a worker has recorded in the claim that the workflow function did not match
@@ -51,7 +52,7 @@ type path struct {
 	call      handler.Call
 	exchanges []*exchange
 	result    string   // as JSON, if the function has returned one
-	results   []string // the results of the reruns, in pairs that ran at the same virtual time
+	results   []string // one result per rerun; reruns 0 and 1 run at the same virtual time, as do 2 and 3, and so on
 }
 
 type exchange struct {
@@ -93,7 +94,7 @@ func (x *exchange) answer(function *workflow.Run, e workflow.Event, change func(
 		if change != nil {
 			value.Value = change(value.Value)
 		}
-		_ = e.Read(value) // the recorded value has decoded before, so only a changed one can fail
+		_ = e.Read(value) // can fail only if change has altered the value, because the original was decoded before
 	}
 	return function.Resume(x.reply)
 }
@@ -129,15 +130,15 @@ func (p *paths) begin(run *path, e workflow.Event) *exchange {
 	defer p.mu.Unlock()
 	x := &exchange{event: describe(e)}
 	run.exchanges = append(run.exchanges, x)
-	// A run is normally stored when one of its requests gets a reply. Continue gets no reply, so store the run here.
+	// p.answer stores the path when a request gets its reply. Continue never gets a reply, so store the path here.
 	if e.Kind == handler.AskContinue {
 		p.keep(run)
 	}
 	return x
 }
 
-// answer records the worker's reply to a workflow's request, and stores run as the newest invocation of the workflow
-// function in its round. Only an invocation that has acquired the claim gets a reply, so no other is stored here.
+// answer records the worker's reply to a workflow's request, and stores run as the latest path of its round. The worker
+// replies only once it has acquired the claim, so a path from a delivery without the claim is not stored here.
 func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,8 +146,7 @@ func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.keep(run)
 }
 
-// keep stores run as the latest recorded run of the workflow function for its task and round. The caller holds
-// p.mu.
+// keep stores run as the latest path for its task and round. The caller holds p.mu.
 func (p *paths) keep(run *path) {
 	if p.byRound == nil {
 		p.byRound = map[round]*path{}
@@ -159,8 +159,9 @@ var requests = map[handler.RequestKind]string{
 	handler.AskSignal: "the wait for signal", handler.AskPatched: "patch",
 }
 
-// describe returns the part of a workflow's request that must be the same whenever the function runs. The length
-// of a wait may differ, as when the function sleeps until a date, because the worker uses only the first value.
+// describe returns the part of a workflow's request that must be the same whenever the function runs. It omits the
+// length of a wait, which changes if the function sleeps until a date. That is harmless, because the worker uses only
+// the length that was requested first.
 func describe(e workflow.Event) string {
 	switch {
 	case e.Kind == handler.AskStop:
@@ -211,9 +212,9 @@ func (run *path) steps(c handler.Call, change func([]byte) []byte) (steps []hand
 	return steps
 }
 
-// compareResults returns an error if two reruns at the same virtual time have different results, or if all
-// reruns agree on a result that differs from the real run's. A result that changes with the clock is allowed,
-// because only one result is stored.
+// compareResults checks that the workflow's result depends on nothing variable except the clock. Two reruns at the same
+// virtual time must agree. If all reruns agree, they must also agree with the real run. The clock is allowed because
+// the claim stores only one result, however often the function runs.
 func (run *path) compareResults() error {
 	differs := func(a, b string) error {
 		return fmt.Errorf("workflow %s returned another result when it ran again:\n  %.300s\n  %.300s", run.call.Type, a, b)
@@ -229,8 +230,9 @@ func (run *path) compareResults() error {
 	return nil
 }
 
-// rerunWorkflows detects a workflow function that would take another path or return another result after a wait
-// or a crash, even if the test had neither. It stops the services, and reruns the functions over a virtual month.
+// rerunWorkflows detects a workflow function that takes another path or returns another result when it runs again. A
+// worker runs it again after a wait or a crash, but the test may have had neither. So rerunWorkflows stops the
+// services, and reruns the functions at intervals over a virtual month.
 func (s *System) rerunWorkflows() error {
 	var runs []*path
 	if !s.paths.recorded() {

@@ -15,7 +15,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// renews returns a workflow with two rounds, whose payloads are "a" and "a+". It ignores a rejection.
+// renews returns a workflow with two rounds, whose payloads are "a" and "a+". The workflow continues even if the
+// downstream rejects its "charge" step.
 func renews(idempotency oneeffect.Idempotency, call handlerFunc, opts ...oneeffect.Option) func(*oneeffect.Worker) {
 	return register(func(wf *flow) (string, error) {
 		_, _ = oneeffect.RunStep(wf, "charge", idempotency, call, opts...)
@@ -26,8 +27,8 @@ func renews(idempotency oneeffect.Idempotency, call handlerFunc, opts ...oneeffe
 	})
 }
 
-// looksUpBy returns a crash test of a workflow with two rounds. Its calls and lookups identify the effect by the
-// result of the reference function.
+// looksUpBy returns a crash test of a workflow with two rounds. Each call posts to the path that reference(t) returns,
+// and its lookup checks for an effect at the same path.
 func looksUpBy(reference func(task) string) crashTest {
 	return scenarioOf(nil, func(s *Scenario, api *FakeAPI) {
 		s.Register = renews(oneeffect.AtMostOnce(),

@@ -55,8 +55,8 @@ func (s *System) messageTypeOf(key string) string {
 	return (*types)[0]
 }
 
-// sendDueSignal sends the scenario's next signal if it is due. When a workflow starts to wait for that signal, it
-// sets s.alarm to the time at which the signal is due.
+// sendDueSignal sends the scenario's next signal if it is due. A signal is due once a workflow has waited for it for
+// Signal.After. sendDueSignal stores that time in s.alarm when it first sees the workflow waiting.
 func (s *System) sendDueSignal() {
 	s.t.Helper()
 	if len(s.signals) == 0 {

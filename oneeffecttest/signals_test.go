@@ -8,7 +8,8 @@ import (
 	"oneeffect"
 )
 
-// reviews names its step after a signal's value, so a rerun that lacks the value takes another path.
+// reviews registers a workflow that builds its step's name from a signal's value. If the workflow function ran again
+// without that value, it would call a different step.
 var reviews = register(func(wf *flow) (string, error) {
 	var by, reason string
 	if _, err := wf.WaitForAny("review", 10*time.Minute, oneeffect.OnSignal("approve", &by), oneeffect.OnSignal("cancel", &reason)); err != nil {

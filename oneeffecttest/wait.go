@@ -42,11 +42,11 @@ func (s *System) Advance(d time.Duration) {
 	}
 }
 
-// await waits until done reports true. It checks whenever a message has been settled or a workflow has started
-// to wait. It returns false:
-//   - after Options.Timeout, not counting the time in which only workflows wait;
-//   - after a workflow has continued maxRounds times;
-//   - as soon as a workflow function takes another path.
+// await waits until done reports true. It checks whenever a message has been settled or a workflow has started to wait.
+// It returns false:
+//   - after Options.Timeout, not counting the time in which the system is idle because workflows are waiting;
+//   - after a workflow has called Continue maxRounds times;
+//   - as soon as a workflow function no longer matches its journal.
 func (s *System) await(done func() bool) bool {
 	s.t.Helper()
 	before := s.claims()
@@ -129,7 +129,7 @@ func (s *System) jump(d time.Duration) {
 func (s *System) awaitChange(last uint64, idleUntil time.Time, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.beforeAlarm(limit))
 	defer cancel()
-	// An error means a timeout or a gap in the event log. Both call for another check.
+	// Ignore the error. It means a timeout or that the log has dropped events, and await checks again in either case.
 	_, _ = s.hub.WaitEvent(ctx, last, func(e control.Event) bool {
 		return e.Kind == "settled" || e.Kind == "dead-lettered" || e.Kind == "rule-reached" || e.Operation == "delete" || e.Operation == "batch" || !s.documents.idleUntil().Equal(idleUntil)
 	})

@@ -18,9 +18,9 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// The outbox must replace a connection that Service Bus has closed with one of these conditions, because the SDK keeps
-// using it. That is also true of server-busy, which cannot be tested here: the SDK then spins until the sender is
-// closed, which stops virtual time.
+// If Service Bus closes a connection with one of these conditions, the SDK keeps using the closed connection. The
+// outbox must replace it. The condition server-busy has the same problem, but cannot be tested here: the SDK then spins
+// until the sender is closed, and virtual time cannot advance while it spins.
 func TestNewClient_ReplacesAClosedConnection(t *testing.T) {
 	for _, condition := range []string{"amqp:not-found", "amqp:unauthorized-access", "amqp:not-allowed", "amqp:link:message-size-exceeded"} {
 		for _, operation := range []string{"attach", "send"} {
@@ -53,8 +53,8 @@ func TestNewClient_ReplacesAClosedConnection(t *testing.T) {
 	}
 }
 
-// After a failover, the former namespace keeps accepting messages on the open link, so no send fails. The outbox must
-// still move to a new connection.
+// After a failover, the old primary namespace keeps accepting messages on the open link, so no send fails. The outbox
+// must still move to a new connection.
 func TestNewClient_FollowsAFailoverWithinAMinute(t *testing.T) {
 	for name, attach := range map[string]control.Rule{"rejected": {Do: "answer", Condition: "amqp:not-found"}, "ignored": {Do: "silence"}} {
 		t.Run(name, func(t *testing.T) {
@@ -78,8 +78,8 @@ func TestNewClient_FollowsAFailoverWithinAMinute(t *testing.T) {
 	}
 }
 
-// blockingConn blocks writes regardless of their deadline. The SDK's send then ignores its context. This imitates
-// a send that hangs because it was cancelled just as its AMQP link died.
+// blockingConn blocks writes regardless of their deadline, so the SDK's send hangs even after its context is done. This
+// imitates a send that hangs because it was cancelled just as its AMQP link died.
 type blockingConn struct {
 	net.Conn
 	blocked  *atomic.Bool

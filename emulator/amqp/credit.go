@@ -40,7 +40,7 @@ func (l *Link) starve() {
 	}
 }
 
-// Draining reports whether the peer is waiting for Drained.
+// Draining reports whether the peer has asked to drain the link's credit, and Drained has not been called yet.
 func (l *Link) Draining() bool {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()
@@ -57,7 +57,9 @@ func (l *Link) Drained() error {
 		return l.late()
 	case !l.draining:
 		return nil
-	case l.queued > 0: // the flow frame must follow the queued messages, so session.emit sends it later
+	case l.queued > 0:
+		// The flow frame that completes the drain must follow the queued messages. l.drain makes session.emit send that
+		// frame after them.
 		l.drain = true
 		return nil
 	}
@@ -84,8 +86,9 @@ func (l *Link) onFlow(p *Flow) bool {
 		return false
 	}
 	if p.LinkCredit.Set {
-		// The peer omits delivery-count until it has seen our attach. Value is then 0, which is our initial count.
-		// Credit is capped because the counts wrap around, and so can be compared only within half of their range.
+		// The peer omits delivery-count until it has seen our attach. DeliveryCount.Value is then 0, our initial count.
+		// The counts wrap around, so two of them can be compared only if they differ by at most MaxInt32. The credit is
+		// therefore capped at that value.
 		l.limit = p.DeliveryCount.Value + min(p.LinkCredit.Value, math.MaxInt32)
 	}
 	l.draining = p.Drain
@@ -93,7 +96,7 @@ func (l *Link) onFlow(p *Flow) bool {
 		l.drain = false
 	}
 	if l.phase == attaching {
-		return false // Accept schedules the Handler.Credit call
+		return false // Handler.Credit must wait until Link.Accept, which schedules the call
 	}
 	if p.Echo && !p.Drain {
 		l.s.queueFlow(l, false)

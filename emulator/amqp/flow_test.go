@@ -324,7 +324,9 @@ func TestBackpressure_PausesReader(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if received < 100 || received > 300 { // the server stops reading at 4 * MaxQueued bytes of queued dispositions
+		// Each message adds a disposition frame to the server's write queue. The server must stop reading when that
+		// queue holds 4 * MaxQueued bytes.
+		if received < 100 || received > 300 {
 			t.Errorf("%d messages were read from a peer that reads nothing", received)
 		}
 		for answered := 0; answered < 2_000; {

@@ -17,7 +17,7 @@ const (
 type Frame struct {
 	Channel uint16
 	Body    Performative
-	Payload []byte // message fragment after a transfer; aliases the frame
+	Payload []byte // the message fragment after a transfer; shares memory with the encoded frame
 }
 
 // DecodeFrame decodes one complete AMQP frame in wire format.

@@ -46,10 +46,12 @@ const (
 
 // Acceptance contains the parameters of Link.Accept. The name, handle and settle modes are copied from the peer.
 type Acceptance struct {
-	Source         *Source // nil echoes the peer's source
-	Target         *Target // nil echoes the peer's target
-	Properties     Map
-	MaxMessageSize uint64 // enforced on incoming links; if 0, it is omitted and only Options.MaxDelivery applies
+	Source     *Source // nil echoes the peer's source
+	Target     *Target // nil echoes the peer's target
+	Properties Map
+	// MaxMessageSize is enforced on incoming links. If it is 0, our attach frame states no limit, and only
+	// Options.MaxDelivery applies.
+	MaxMessageSize uint64
 	// Credit is the credit window of an incoming link. Credit is renewed automatically so that in-flight and unsettled
 	// messages together never exceed it.
 	Credit uint32
@@ -123,7 +125,8 @@ func (l *Link) Accept(a Acceptance) error {
 		l.window = a.Credit
 		l.renew()
 	} else if l.granted() > 0 || l.draining {
-		l.starve() // the peer granted credit before Accept, so schedule Handler.Credit
+		// The peer granted credit or requested a drain before Accept. starve schedules the call to Handler.Credit.
+		l.starve()
 	}
 	return nil
 }

@@ -166,7 +166,8 @@ func TestAttach_NoResponseAfterSessionEnds(t *testing.T) {
 				if detached != 1 {
 					t.Errorf("detached %d times", detached)
 				}
-				// A frame on the ended session's channel would have made go-amqp close the connection.
+				// Check that the connection still works. go-amqp would have closed it if the server had sent a frame on
+				// the ended session's channel.
 				newReceiver(t, newSession(t, conn), "tasks", nil)
 				hangUp(t, s, conn)
 			})
@@ -254,7 +255,7 @@ func TestSession_EndDetachesLinks(t *testing.T) {
 		}
 		s := serveOn(t, h, Options{})
 		conn := dial(t, s, nil)
-		for range 50 { // the sessions reuse channel numbers
+		for range 50 { // repeat, so that new sessions reuse the channel numbers of ended ones
 			session := newSession(t, conn)
 			newSender(t, session, "$cbs", nil)
 			newReceiver(t, session, "$cbs", nil)

@@ -1,6 +1,6 @@
 package amqp
 
-// Source is where the messages of a link come from. Filter and the other maps are fully decoded.
+// Source is where the messages of a link come from. The values in its maps are decoded, and never left as [Raw].
 //
 //	<type name="source" class="composite" source="list" provides="source">
 //	  <descriptor name="amqp:source:list" code="0x00000000:0x00000028"/>

@@ -129,7 +129,9 @@ func TestWriter_PartialWritesKeepOrder(t *testing.T) {
 						default: // the test already has the link
 						}
 					},
-					transfer: func(d *Delivery) { _ = d.Settle(Released{}) }, // Released gets one disposition frame per delivery, whereas Accepted outcomes would be combined.
+					// Settle as Released to get one disposition frame per delivery. Accepted deliveries would share
+					// frames.
+					transfer: func(d *Delivery) { _ = d.Settle(Released{}) },
 				}
 				s := &served{conn: &pipeEnd{Conn: near}}
 				s.wg.Go(func() {

@@ -43,7 +43,7 @@ func newFixed() fixed {
 }
 
 func (f fixed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	_, _ = io.Copy(io.Discard, r.Body) // net/http closes the connection after a read error
+	_, _ = io.Copy(io.Discard, r.Body) // a read error needs no handling: net/http then closes the connection
 	status, body := http.StatusOK, f.item
 	switch {
 	case r.URL.Path == "/":

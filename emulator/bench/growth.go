@@ -123,8 +123,8 @@ func (g *grown) seek(ctx context.Context) error {
 	})
 }
 
-// follow repeatedly reads the newest entries of the change feed. Its first call saves the feed's position,
-// then replaces a few items to create those entries.
+// follow reads the same few entries of the change feed many times. Its first call creates those entries: it saves the
+// feed's position, and then replaces a few items.
 func (g *grown) follow(ctx context.Context) error {
 	if g.feed == "" {
 		whole := azcosmos.FeedRange{MinInclusive: "", MaxExclusive: "FF"}

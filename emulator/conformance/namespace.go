@@ -27,7 +27,8 @@ func findNamespace(ctx context.Context) (namespace, error) {
 		return namespace{}, err
 	}
 	var said []byte
-	for _, options := range []string{"-rn", "-n"} { // unprivileged in a user namespace, or else as root
+	// Try -rn first: it also creates a user namespace, and so needs no privileges. Plain -n requires root.
+	for _, options := range []string{"-rn", "-n"} {
 		said, err = exec.CommandContext(ctx, unshare, options, "true").CombinedOutput()
 		if err == nil {
 			return namespace{unshare: []string{unshare, options}}, nil

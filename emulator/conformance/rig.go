@@ -95,8 +95,8 @@ func (p plan) cosmosRig() rig {
 	}
 }
 
-// cosmosFlags returns the emulator flags for a Cosmos DB account with default settings. Such an account advertises the
-// address that a client used, so it suits a client that sends its later requests to the advertised endpoints.
+// cosmosFlags returns the emulator flags for a Cosmos DB account with default settings. Such an account advertises, as
+// its endpoint, the address that the client used. So a client that switches to that endpoint still reaches it.
 func (p plan) cosmosFlags() []string {
 	return []string{
 		"-cosmos", "127.0.0.1:" + cosmosPort,

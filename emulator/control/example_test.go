@@ -8,8 +8,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// This example holds a write before it is applied, waits until the rule fires, and then drops the write.
-// WaitReached needs no polling: it returns whether the rule fires before or during the call.
+// This example holds a write before it is applied, waits until the rule fires, and then drops the write. WaitReached
+// blocks until the rule fires, and returns at once if the rule has already fired.
 func Example() {
 	hub := control.New()
 	defer hub.Close()

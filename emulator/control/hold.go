@@ -27,8 +27,8 @@ type armed struct {
 	random         *rand.Rand // nil unless the rule sets Probability
 	matched, fired int
 	held           []*hold
-	reached        *Firing // the first operation that the rule has fired on since its last release
-	gone           *Firing // the first firing since the last release whose client disconnected
+	reached        *Firing // the first operation that triggered the rule since the rule was armed or last released
+	gone           *Firing // the first held operation whose client disconnected, in the same period
 	changed        chan struct{}
 }
 
@@ -150,8 +150,8 @@ func (h *Hub) wait(ctx context.Context, r *armed, held *hold) Decision {
 	}
 }
 
-// peerGone records that a client disconnected while a fault rule was holding its operation. It ends the hold with
-// decision, unless the rule sets Late: the operation then stays held, so that it can still be applied.
+// peerGone records that a client disconnected while a fault rule was holding its operation. It unblocks the operation
+// with the given decision. If the rule sets Late, the operation stays held instead, so that it can still be applied.
 func (h *Hub) peerGone(r *armed, held *hold, decision Decision) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -238,8 +238,9 @@ func (h *Hub) Arm(rule Rule) (string, error) {
 	return r.rule.Name, nil
 }
 
-// Concerns reports whether any fault rule could match op, ignoring op.Body. It is cheap, so a service can call it for
-// every operation and start a goroutine for Before and After, which may block, only when it returns true.
+// Concerns reports whether any fault rule could match op, ignoring op.Body. It is cheap enough to call for every
+// operation. Before and After may block, so a service may have to start a goroutine for them. If Concerns returns
+// false, the service can skip that.
 func (h *Hub) Concerns(op Op) bool {
 	rules := h.concerns.Load()
 	return rules != nil && slices.ContainsFunc(*rules, func(r *armed) bool { return r.rule.Match.covers(op) })

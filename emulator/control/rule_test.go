@@ -283,7 +283,7 @@ func TestConcerns_ReportsPossibleMatch(t *testing.T) {
 	}
 	for _, m := range []Match{
 		{}, {Service: "servicebus"}, {Operation: "send"}, {Entity: "tasks"}, {Client: "worker"}, {Key: "1"},
-		{Key: "1", Body: map[string]any{"/status": "done"}}, // Concerns ignores the body
+		{Key: "1", Body: map[string]any{"/status": "done"}}, // matches too, because Hub.Concerns ignores the body
 	} {
 		for _, when := range []string{"before", "after"} {
 			name := mustArm(t, h, Rule{Match: m, When: when, Do: "drop"})

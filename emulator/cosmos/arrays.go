@@ -35,8 +35,8 @@ func includes(w *work, whole, part value) bool {
 	return true
 }
 
-// containsMany returns the implementation of ARRAY_CONTAINS_ANY if its argument is true, and of ARRAY_CONTAINS_ALL
-// otherwise.
+// containsMany builds two functions: containsMany(true) is ARRAY_CONTAINS_ANY, and containsMany(false) is
+// ARRAY_CONTAINS_ALL.
 func containsMany(one bool) func(*work, []value) value {
 	return func(w *work, a []value) value {
 		for _, sought := range a[1:] {
@@ -87,7 +87,7 @@ func arraySlice(w *work, a []value) value {
 	return slices.Clone(list[start : start+length])
 }
 
-// choose implements CHOOSE(n, a, b, …), which returns the nth value after n, counting from 1.
+// choose implements CHOOSE(n, a, b, …), which returns a if n is 1, b if n is 2, and so on.
 func choose(_ *work, a []value) value {
 	if i, ok := wholeNumber(a[0]); ok && i >= 1 && i < int64(len(a)) {
 		return a[i]

@@ -159,7 +159,8 @@ func (f fault) try(w *world, arm func(*world, []byte)) {
 	}
 	sends := &counted{Transporter: w.server.Transport()}
 	worker := w.on(w.connectOver(sends, "worker-1", cosmos.EmulatorKey, policy.RetryOptions{}), "claims")
-	_, _ = worker.ReadItem(t.Context(), pk("none"), "none", nil) // makes the SDK fetch the account document now
+	// Make the SDK fetch the account document now, so that this fetch is not counted among the test's requests.
+	_, _ = worker.ReadItem(t.Context(), pk("none"), "none", nil)
 	sends.sent.Store(0)
 	arm(w, f.Rule)
 	ctx, leave := context.WithTimeout(t.Context(), time.Minute)

@@ -185,7 +185,7 @@ func TestPersistence_RespondsOnlyAfterSync(t *testing.T) {
 	})
 }
 
-// If the disk fails, the client gets no response, which would report state that was never saved (cosmos/V9).
+// If the disk fails, the client must get no response. A response would report state that was never saved (cosmos/V9).
 func TestPersistence_DiskFailureAbortsResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)
@@ -240,7 +240,8 @@ func TestPersistence_ExpiredItemStaysDeleted(t *testing.T) {
 		for _, id := range []string{"seen", "unseen"} {
 			must2(c.CreateItem(t.Context(), pk(id), []byte(`{"id":"`+id+`"}`), nil))(t)
 		}
-		w.hub.Jump(time.Hour) // advances the emulator's clock; a restart sets it back
+		// Expire both items. The restart below undoes this clock jump, but the item that was read must stay deleted.
+		w.hub.Jump(time.Hour)
 		_, err := c.ReadItem(t.Context(), pk("seen"), "seen", nil)
 		wantStatus(t, err, http.StatusNotFound)
 		w = reopened(t, p.after(len(p.pieces)))

@@ -70,8 +70,8 @@ func (s *selection) demandedKey(key keyDefinition) partitionKey {
 	return found
 }
 
-// demands invokes the callback for each expression that the filter requires to equal a literal. If the filter
-// requires two different values for one path, no item matches, so the caller may use either value.
+// demands calls demand for each condition such as c.pk = 'a' that every matching item must meet. It may report two
+// values for one path, as in c.pk = 'a' AND c.pk = 'b'. No item matches then, so the caller may use either value.
 func demands(where expression, demand func(e expression, v value)) {
 	switch e := where.(type) {
 	case infix:

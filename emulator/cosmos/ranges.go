@@ -76,8 +76,8 @@ func (d *document) position() uint64 {
 	if cached := d.cachedPosition.Load(); cached != 0 {
 		return cached
 	}
-	// d.partition encodes an undefined component as {}. It need not be converted back, because an object and undefined
-	// have the same hash.
+	// d.partition is the partition key as a JSON array, in which {} stands for an undefined component. The parsed {}
+	// need not be converted back to undefined, because both have the same hash.
 	key := partitionKey(mustParse(d.partition).([]any))
 	position := positionOf(key)
 	d.cachedPosition.Store(position)

@@ -59,7 +59,7 @@ func (s *store) fork(k *container) {
 		return
 	}
 	view := s.newContainer(k.id, k.serial, k.database)
-	view.kept = nil // deletes in the replica must not reach the disk
+	view.kept = nil // turn persistence off, so that deletes in the replica do not reach the disk
 	view.lsn = k.lsn
 	for d := range k.inOrder.from(&document{}) {
 		view.place(d)

@@ -331,9 +331,9 @@ func notAllowed(c *call) *failure {
 	return refuse(http.StatusMethodNotAllowed, "%s is not a method of %s.", c.request.Method, c.request.URL.EscapedPath())
 }
 
-// clock returns the emulator's time, and whether items expire, may have a TTL of their own, and may opt out with -1.
-// Tests can switch each of those off. The argument names the switch that disables expiry for the calling operation
-// alone, such as "cosmos.ttl-read".
+// clock returns the emulator's time and the TTL features that are on. A test can switch off each feature: expiry
+// itself, an item's own TTL, and the TTL -1 (never expire). The argument names one more switch, such as
+// "cosmos.ttl-read", which disables expiry only for the calling operation.
 func (s *Server) clock(rule string) clock {
 	return clock{
 		seconds: s.hub.Now().Unix(), expiry: !s.hub.Off("cosmos.ttl") && !s.hub.Off(rule),

@@ -66,7 +66,8 @@ func (w *work) weigh(v value) bool {
 	return w.steps >= 0
 }
 
-// fits reports whether v fits in one page of query results. It uses a lower bound of v's encoded size.
+// fits reports whether v fits in one page of query results. It estimates the size of v as JSON, and the estimate may be
+// too low, but never too high.
 func (w *work) fits(v value) bool {
 	left := maxPage
 	var fits func(v value) bool

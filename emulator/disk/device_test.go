@@ -12,7 +12,7 @@ import (
 type device struct {
 	mu      sync.Mutex
 	room    int               // free space in bytes, or -1 for unlimited
-	sync    func() error      // if set, called before every Sync, which fails with its error
+	sync    func() error      // if set, called before every Sync; an error from it fails the Sync
 	event   func()            // if set, called on open and Sync, and before, during and after a write
 	durable map[string][]byte // if set, records each file's content at its last Sync
 }

@@ -43,7 +43,7 @@ func (e GatewayError) Write(w http.ResponseWriter) {
 	case GatewayHTML:
 		w.Header().Set("Content-Type", "text/html")
 		w.WriteHeader(e.Status)
-		_, _ = fmt.Fprintf(w, "<html><body><h1>%d %s</h1></body></html>\n", e.Status, text) // the caller notices a failed write
+		_, _ = fmt.Fprintf(w, "<html><body><h1>%d %s</h1></body></html>\n", e.Status, text) // if the write fails, the HTTP client notices
 	case GatewayEmpty:
 		w.WriteHeader(e.Status)
 	default:

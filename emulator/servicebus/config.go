@@ -39,8 +39,8 @@ type Config struct {
 	// TokenCheck validates a JSON web token for an audience and returns its expiry time. A valid token grants all
 	// rights. If nil, all JSON web tokens are rejected.
 	TokenCheck func(token, audience string) (expires time.Time, err error)
-	// Pace is the minimum time between deliveries on a link, for clients that depend on network latency. Zero disables
-	// pacing.
+	// Pace is the minimum time between deliveries on a link. Set it for a client that assumes that messages arrive no
+	// faster than over a real network. Zero disables pacing.
 	Pace time.Duration
 	// Credits is the number of throttling credits that the namespace may spend per second, such as
 	// [StandardCredits]. Zero disables throttling.
@@ -54,8 +54,8 @@ type Config struct {
 	// Beyond lists the settings in the configuration file, with their paths, that exceed the limits of Microsoft's
 	// emulator. ReadConfig fills it in. This emulator accepts them; Microsoft's would reject the file.
 	Beyond []string
-	// Databases is the file's Cosmos section, for the Cosmos DB emulator's Declare: the JSON definitions of containers,
-	// by database. The Service Bus emulator does not use it.
+	// Databases is the Cosmos section of the configuration file. It maps a database's name to the JSON definitions of
+	// its containers. The Service Bus emulator ignores it: pass it to the Cosmos DB emulator's Server.Declare.
 	Databases map[string][]string
 }
 

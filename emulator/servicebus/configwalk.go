@@ -28,7 +28,8 @@ const (
 	officialMaxDelivery   = 10
 )
 
-// span holds three limits of a duration: the official emulator's minimum and maximum, and Azure's maximum.
+// span holds the limits of a duration. The fields "least" and "most" are the official emulator's minimum and maximum.
+// The field "never" is Azure's maximum.
 type span struct{ least, most, never time.Duration }
 
 var (
@@ -95,8 +96,8 @@ func (w *walk) exceeds(n node, format string, args ...any) {
 	w.beyond = append(w.beyond, fmt.Sprintf("%s: "+format, append([]any{n.path}, args...)...))
 }
 
-// list reads a JSON array. The parameter "official" is the official emulator's limit on its length, and is checked only
-// if it is above 1. A longer array is accepted, but listed in Config.Beyond.
+// list reads a JSON array. The parameter "official" is the most elements that the official emulator accepts. A longer
+// array is accepted here, but noted in Config.Beyond. A limit of 0 or 1 turns this check off.
 func (w *walk) list(n node, official int) []node {
 	values, ok := n.value.([]any)
 	if !ok {

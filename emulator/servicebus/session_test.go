@@ -129,7 +129,8 @@ func TestSession_RenewExtendsLock(t *testing.T) {
 			if want := w.hub.Now().Add(time.Minute); !r.LockedUntil().Equal(want) {
 				t.Errorf("renewed until %v, want %v", r.LockedUntil(), want)
 			}
-			if n := w.count("session-lock-expired", ""); n != 0 { // the SDK would hide an expiry by reattaching
+			// Check the event log too. After an expiry, the SDK would reattach, and the renewal would seem to succeed.
+			if n := w.count("session-lock-expired", ""); n != 0 {
 				t.Fatal("the lock ended all the same")
 			}
 		}

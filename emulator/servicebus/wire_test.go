@@ -302,7 +302,7 @@ func TestBatch_OneBadMessageEnqueuesNone(t *testing.T) {
 	})
 }
 
-// A pre-settled message is enqueued. Package amqp tests that it gets no response.
+// A pre-settled message is enqueued. A test in package amqp checks that the server sends no response to it.
 func TestSend_AcceptsPresettledTransfer(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()

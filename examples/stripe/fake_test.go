@@ -9,8 +9,8 @@ import (
 
 const clientSecret = "pi_secret_do_not_store"
 
-// fakeStripe creates payment intents. Like Stripe, it stores the first response under its key,
-// even an error, and rejects that key for other parameters.
+// fakeStripe creates payment intents. Like Stripe, it stores the first response for each idempotency key, even if that
+// response is an error. It rejects a request that reuses a key with different parameters.
 type fakeStripe struct {
 	mu      sync.Mutex
 	stored  map[string]response

@@ -136,7 +136,7 @@ func processFlips() []flip {
 	var all []flip
 	for _, name := range agree.Processes {
 		prefix := "ONEEFFECT_" + strings.ToUpper(name) + "_"
-		if name != "worker" { // the worker derives LOCK and GRACE, so its manifests have no such values to change
+		if name != "worker" { // the worker's manifests set no LOCK or GRACE, because the worker derives both itself
 			all = append(all,
 				flip{base + name + ".yaml", prefix + "LOCK", "5m", "4m"},
 				flip{base + name + ".yaml", prefix + "GRACE", "90s", "80s"},

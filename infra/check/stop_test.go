@@ -51,8 +51,8 @@ func checkApp(t *testing.T, resources []arm.Resource, service string, stopped bo
 		expect(t, heartbeat, "oneeffect."+service)
 		return
 	}
-	// A stopped app runs one replica of a placeholder image. Container Apps keeps the previous revision running until
-	// a replica of the new revision is ready.
+	// A stopped app runs one replica of a placeholder image. It needs that replica, because Container Apps keeps the
+	// previous revision running until a replica of the new revision is ready.
 	expect(t, body, `"activeRevisionsMode":"Single"`, `"ingress":null`, `"template":{"containers":[{"image":"mcr.microsoft.com/k8se/quickstart:latest",`+
 		`"name":"stopped","resources":{"cpu":"<json()>","memory":"0.5Gi"}}],"scale":{"maxReplicas":1,"minReplicas":1,"rules":[]}}`)
 	expect(t, heartbeat, "!oneeffect."+service)

@@ -93,13 +93,17 @@ type Options struct {
 	Rates  fleetrate.Store // required if a handler has a fleet-wide rate limit
 	Source string          // the queue or subscription; its workers share what they know about downstream outages
 
-	Consumer string // separates the outages of sources with the same name in two namespaces; see typestate.Outage
+	// Consumer keeps the stored outages apart if two Service Bus namespaces each have a source of this name. See
+	// typestate.Outage.
+	Consumer string
 
 	// Peers counts the live workers of the source. It returns how many have a handler for the type, and how many
 	// there are in all. If Peers is nil, this worker is assumed to be the only one.
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
-	IgnorePauses bool // Store is not polled for pauses and outages; it only receives reports
+	// If IgnorePauses is set, the controller does not poll Store for pauses and outages. It still reports to Store
+	// which task types it holds back.
+	IgnorePauses bool
 
 	Log   *slog.Logger // optional
 	Meter metric.Meter // optional

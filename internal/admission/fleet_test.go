@@ -114,8 +114,8 @@ func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.failFor(time.Hour, http.StatusGatewayTimeout)
 		w.submit("flaky", "f", 40)
-		// Each new worker makes a trial call to the failing downstream, which lengthens the wait before the next
-		// worker's trial call.
+		// Lengthen the wait between trial calls before the worker "last" starts. Each of these workers makes a trial
+		// call that fails, and each failure makes the wait longer.
 		for n := range 6 {
 			stop := w.replica(fmt.Sprint("worker-", n), nonIdempotent)
 			time.Sleep(time.Minute)
@@ -147,8 +147,8 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 				time.Sleep(20 * time.Minute) // worker-0's trial calls are now minutes apart
 				w.replicas(1, 3, handlers)
 				time.Sleep(6 * time.Minute)
-				// Just after a successful call, a worker ignores an outage that another worker has stored. Submit the
-				// tasks far enough apart that this does not apply.
+				// Just after a successful call, a worker ignores an outage that another worker has stored. Leave 30 s
+				// between submissions, so that the healthy workers cannot ignore worker-0's outage for that reason.
 				for i := range 20 {
 					w.submit("flaky", fmt.Sprint("g", i), 3)
 					time.Sleep(30 * time.Second)
@@ -183,8 +183,9 @@ func TestFleet_BusyWorkerIgnoresABrokenOne(t *testing.T) {
 		w.replica("worker-1", nonIdempotent)
 		time.Sleep(5 * time.Second)
 		w.replica("worker-0", nonIdempotent)
-		time.Sleep(21 * time.Second)                      // with 8 concurrent handlers, worker-1 needs 25 s for all tasks
-		if n := w.callsBetween(0, time.Hour); n < 200-8 { // the broken worker has failed or postponed what it received
+		time.Sleep(21 * time.Second) // with 8 concurrent handlers, worker-1 needs 25 s for all tasks
+		// Allow for 8 missing calls: the broken worker-0 has failed or postponed the tasks that it received.
+		if n := w.callsBetween(0, time.Hour); n < 200-8 {
 			t.Errorf("%d calls: the healthy worker has waited", n)
 		}
 	})
@@ -228,8 +229,8 @@ func TestFleet_KeepsItsOwnStateIfSharingFails(t *testing.T) {
 
 func TestFleet_FollowsAPauseWhileItCannotStoreItsBreaker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		// Pause any type, to create the item ~paused. Outages are stored in that item too, so the worker must replace
-		// it to store its breaker, and the rule below makes that write fail.
+		// Pauses and open breakers share the Cosmos DB item "~paused". Create that item by pausing an unrelated type.
+		// The worker then needs a replace to store its breaker, and the rule below makes every such replace fail.
 		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "other", Paused: true}))
 		w.emulators.Arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Key: "~paused", Operation: "replace", Client: "worker"}, Do: "answer", Status: http.StatusServiceUnavailable,
@@ -393,8 +394,8 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 	})
 }
 
-// Only worker-2 has the handler. While it is busy, the idle workers receive its tasks and send them back to the
-// queue, as often as that is allowed. The tasks must still reach worker-2 soon.
+// Only worker-2 has the handler. While it is busy, the idle workers keep receiving its tasks and sending them back to
+// the queue, up to the limit on such hops. The tasks must still reach worker-2 soon.
 func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.respond = func(http.ResponseWriter, *http.Request, string) int {
@@ -451,7 +452,8 @@ func TestHandOn_BacksOffIfTheLiveWorkerHasCrashed(t *testing.T) {
 		}
 		backoff := 2 * time.Second
 		for n := 1; n < len(retries); n++ {
-			// The worker may stop receiving briefly after it has passed a task on to the other workers.
+			// Allow up to 3 s, because the worker may stop receiving briefly after it has sent a task back to the
+			// queue.
 			least, most := time.Second, 3*time.Second
 			if n%(5+1) == 0 {
 				least, most, backoff = backoff*3/4, backoff*5/4+time.Second/2, 3*backoff

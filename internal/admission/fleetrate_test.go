@@ -94,10 +94,12 @@ func TestFleetRate_DrainsADeferredBacklogInTime(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.submit("flaky", "f", 600)
 		slow := w.emulators.Arm(control.Rule{Match: control.Match{Service: "cosmos", Key: "~rate-" + message.PlanDigest("flaky")}, Do: "delay", Delay: control.Duration(2 * time.Second)})
-		// The healthy type keeps the workers receiving while the other type is at its limit.
+		// A worker stops receiving if it can run none of its task types. The second type, "healthy", prevents that
+		// while "flaky" is at its rate limit.
 		w.replicas(0, 3, healthy+idempotent+"  limits: {fleetRate: 5/s}\n")
 		time.Sleep(10 * time.Second)
-		w.emulators.Disarm(slow)            // the slow first reservations must not lower the rate afterwards
+		// So far, the workers' requests to reserve calls in Cosmos DB were slow. That must not lower the later rate.
+		w.emulators.Disarm(slow)
 		w.wantEffects(150*time.Second, 600) // requires at least 80% of the allowed rate
 		deferrals := slices.DeleteFunc(w.emulators.Hub.Events(0), func(e control.Event) bool { return e.Kind != "scheduled" })
 		if t.Logf("%d deferrals; the last call was after %v", len(deferrals), w.calls[len(w.calls)-1].Round(time.Second)); len(deferrals) > 4*600 {

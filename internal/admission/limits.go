@@ -22,9 +22,11 @@ const (
 	rampStep  = time.Second
 	rampSteps = 12
 
-	// maxPace is the longest that a call waits for the rate limit with its claim held.
+	// maxPace is the longest that a task holds its claim while it waits for the rate limit. A task that would have to
+	// wait longer is postponed.
 	maxPace = 2 * time.Second
-	// paceSlack is how much time the rate limiter may make up after a late timer, which matters at high rates.
+	// paceSlack is how late a call may start without delaying the calls after it. Without it, late timers would keep a
+	// worker below a high rate limit.
 	paceSlack = 2 * time.Millisecond
 )
 
@@ -34,7 +36,7 @@ type limiter struct {
 	limit   int
 	planned int // how many calls a task reserves under the rate limit when it starts
 	running int
-	rampAt  time.Time // no task starts before this time; concurrency then grows from 1
+	rampAt  time.Time // the end of an outage or Retry-After: no task starts earlier, and concurrency restarts at 1
 	// adoptedUntil is the end of a Retry-After that another worker has received. No task starts before then, and
 	// concurrency then grows from 1.
 	adoptedUntil time.Time
@@ -119,15 +121,15 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.serveQueue()
 	t.c.mu.Unlock()
 	wait := maxQueueWait
-	// This message stays locked during retries (d.InPlace), so postponing the task would not free it for other
-	// workers. The task waits longer here instead, and keeps its position in t.queue.
+	// If the message stays locked during retries (d.InPlace), postponing the task would not let another worker receive
+	// the message. So the task waits longer here, and keeps its position in t.queue.
 	if d.InPlace && t.tokens != nil {
 		wait = maxDeferral
 	}
 	elapsed := d.Slot.Wait(ctx, wait)
 	t.c.mu.Lock()
-	// The first task in the queue waits a little longer for a rate-limit token that is already reserved. The token
-	// would otherwise expire unused.
+	// If the wait has timed out but a rate-limit token is already reserved, the first task in the queue waits for that
+	// token too. The token would otherwise expire unused.
 	if wait, held := t.tokenWait(time.Now()); elapsed && held && wait > 0 && len(t.queue) > 0 && t.queue[0] == p {
 		t.c.mu.Unlock()
 		d.Slot.Wait(ctx, wait+time.Second)

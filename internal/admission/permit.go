@@ -23,23 +23,23 @@ type permit struct {
 	wake    context.CancelFunc // ends the wait in the queue
 	probes  []*breaker         // open breakers whose probe must pass before this task makes its trial call
 	calling *breaker           // the breaker of the current call
-	epoch   int                // calling.epoch when the current call started
+	epoch   int                // calling.epoch at the call's start, to detect a later opening or closing
 	started time.Time          // when the current call started
 
 	deadline  time.Time // the task's deadline, from its message or its claim
 	brokerNow func() time.Time
-	held      bool // the task is held back, and may start none of its steps
+	held      bool // the task is past its deadline and was admitted only to be failed, so it may start no step
 	risked    bool // the task may run its earlier steps, to test the open breaker of a later step
 
 	inPlace    bool            // the task's retries wait in this process, with the message locked
 	releasable bool            // despite inPlace, the message may be released to another worker
-	offerable  bool            // like releasable, but for a trial call that may fail on the other worker too
-	wakeHeld   <-chan struct{} // closed by the first taskType.wakeWaiting after this task arrived; ends its wait for a breaker
+	offerable  bool            // the message may be released even to a worker that may be unable to run the task
+	wakeHeld   <-chan struct{} // closed to wake the task while it waits in place for a breaker
 
 	requests int       // how many downstream requests this delivery has made
-	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet
+	unused   time.Time // calls.next just after the task reserved a call under the rate limit; zero once it is sent
 
-	assignedAt time.Time // when the task got a token of the rate limit that all workers share, or zero
+	assignedAt time.Time // when the task got a token from the rate limit shared by all workers; zero if it has none
 }
 
 // enter waits until the type's limits let the task start, or returns why it is held back. If a breaker that the
@@ -90,8 +90,8 @@ func (p *permit) SetDeadline(deadline time.Time) {
 	}
 }
 
-// overdue reports whether the task's deadline, as extended by a pause, passed more than allowance ago. The real
-// deadline can be later: a worker may have stored an extension in the claim, which may not have been read yet.
+// overdue reports whether the task is past its deadline by more than the given allowance. A pause extends the deadline.
+// The result may be wrongly true until the claim has been read, because the claim can store a later deadline.
 func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 	now := p.brokerNow()
 	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance
@@ -149,9 +149,10 @@ func (p *permit) check() time.Duration {
 // mayRisk reports whether the task may run an earlier step although b, the circuit breaker of a later step, is open.
 // If so, this task later makes the call that tests whether b's downstream has recovered. The caller holds c.mu.
 func (p *permit) mayRisk(now time.Time, b *breaker) bool {
-	// A task that may be past its deadline must not run a step, so it is never used for the trial.
+	// To reach b's trial call, the task must run its earlier steps. That is not allowed if it may be past its deadline.
 	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) {
-		// Postpone the trial. Otherwise every waiting task would acquire its claim, only to be stopped here.
+		// Postpone b's trial call. While a trial is due, every waiting task would be admitted and acquire its claim,
+		// only to fail this same check.
 		b.due = now.Add(b.probeInterval(now))
 		return false
 	}
@@ -191,8 +192,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	defer p.c.notify()
 	b, now := p.breakerOf(step), time.Now()
 	if o.Class != "" && !slices.Contains(p.needed, b) {
-		// Several steps can share this breaker. Use the failed step's probe, so that the downstream that failed is the
-		// one that is checked.
+		// Steps that the handler does not declare in advance can share one breaker. Give the breaker the failed step's
+		// probe, so that it checks the downstream that failed.
 		b.step.Probe = step.Probe
 	}
 	if o.Cause != handler.NotSent {
@@ -206,7 +207,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		if b.open() && o.Class != "" {
-			// Remember that the task has failed. Otherwise it would be preferred for a trial call, as untried tasks are.
+			// Record that this task has failed, because the breaker prefers tasks without a failure for its trial
+			// calls.
 			b.suspect(p.task)
 		}
 		return o.Class != ""
@@ -238,8 +240,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	return (o.Class != "" || o.Retry != handler.Final) && b.excuses(o.Class)
 }
 
-// weigh checks whether an outcome starts or ends an outage that the workers share, and if so triggers a write to
-// Cosmos DB. The caller holds c.mu.
+// weigh checks whether a call's outcome shows that an outage has started or ended. If so, it triggers a write to Cosmos
+// DB, from which the other workers learn of the change. The caller holds c.mu.
 func (p *permit) weigh(b *breaker, o handler.Outcome, poll bool, now time.Time) {
 	works := o.Class == ""
 	if works && (o.Cause == handler.NotSent || o.Kind == handler.Unknown) {
@@ -256,8 +258,8 @@ func (p *permit) weigh(b *breaker, o handler.Outcome, poll bool, now time.Time) 
 	p.follow(now)
 }
 
-// observeThrottle applies a Retry-After to the task type. It reports whether the response is a 429 that the
-// breaker must ignore, because the Retry-After or the task's own backoff already handles it.
+// observeThrottle holds back the task type for the time in the response's Retry-After. It reports whether the response
+// is a 429 that the breaker must ignore, because that wait or the task's own backoff already handles the 429.
 func (p *permit) observeThrottle(now time.Time, b *breaker, step string, o handler.Outcome, repeatable bool) bool {
 	asked := o.Class != "" && o.After > 0
 	if !asked && o.Class != message.FailureThrottled {
@@ -288,8 +290,8 @@ func (p *permit) Done() {
 		p.tokens.Withdraw()
 		p.assignedAt = time.Time{}
 	}
-	// Give an unused start time back to the rate limit only if it is the newest one reserved. Giving back an older one
-	// would let two calls start in the same interval.
+	// If the task reserved a call under the rate limit but did not make it, give the reservation back. That is safe
+	// only if no later call has been reserved. Otherwise two calls could start in the same interval.
 	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) {
 		p.calls.refund(p.calls.interval)
 	}

@@ -67,8 +67,8 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	return hold{}
 }
 
-// probe tests the downstream with the step's probe, such as a health check, before a circuit breaker's trial call.
-// It is used if a failed trial call could leave the task half done or dead-letter it.
+// probe tests the downstream with the step's probe, such as a health check, before a circuit breaker's trial call. It
+// spares tasks that a failed trial call could dead-letter or leave half done, such as one whose step is not idempotent.
 func (p *permit) probe(ctx context.Context) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()

@@ -21,8 +21,8 @@ const (
 	startWait = 2 * time.Second
 
 	reportRefresh = time.Minute
-	// reportLife is how long a worker's report that it is holding back a task type stays valid. The report lasts until
-	// the postponed tasks are delivered again, even if the worker restarts.
+	// reportLife is how long a worker's report that it is holding back a task type stays valid. It exceeds
+	// maxDeferral, so the report lasts until the postponed tasks are delivered again, even if the worker restarts.
 	reportLife = maxDeferral + reportRefresh
 	// quiet is the longest that a task can be postponed. If no task has arrived for this long, none is still
 	// postponed.
@@ -238,8 +238,9 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 // reportsOpen reports whether operators should see circuit breaker b as open: it is open, and is holding tasks back.
 //
 // A breaker closes after a task's trial call succeeds. If no tasks arrive, it stays open and its alert would never
-// clear, so it is not reported. The exception is a breaker whose next trial is not due yet. Tasks may then exist
-// without arriving, because Gate may be leaving them in the Service Bus queue.
+// clear. So an open breaker is reported only if tasks are running, tasks have arrived recently, or its next trial is
+// not due yet. In the last case tasks may be waiting in the Service Bus queue, because Controller.Gate may have stopped
+// the worker from receiving.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
 	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

@@ -25,7 +25,9 @@ type throttle struct {
 	tasks       map[request]int // for each throttled request, the value of successes when it was last throttled
 	consecutive int             // tasks throttled since a request last succeeded or the task type was last stopped
 	stops       int             // how often throttling has held back the whole task type since the last success
-	selectiveAt time.Time       // when a task was last throttled again after another task's request had succeeded
+	// selectiveAt is when the downstream last seemed to throttle only some tasks: it throttled one task twice, and
+	// accepted another task's request in between.
+	selectiveAt time.Time
 }
 
 // request is one step of one task.
@@ -52,9 +54,9 @@ func (t *throttle) repeated(now time.Time, task request) bool {
 	return known
 }
 
-// stop records a task's first Retry-After response. It reports whether the task type was running and is now
-// stopped. A non-idempotent call always stops the type, because every further throttled call would dead-letter a
-// task.
+// stop records a task's first Retry-After response, and holds back the whole task type once enough tasks in a row have
+// been throttled. It reports whether the type was running and is now held back. For a non-idempotent call, one response
+// is enough, because every further throttled call would dead-letter a task.
 func (t *throttle) stop(now time.Time, after time.Duration, idempotent bool) (started bool) {
 	if !now.Before(t.until) {
 		if t.consecutive++; idempotent && t.consecutive < t.tolerance(now) {

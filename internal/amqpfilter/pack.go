@@ -2,9 +2,11 @@ package amqpfilter
 
 import av "oneeffect/internal/amqpvalue"
 
-// Pack prepares v for sending. Each stand-in (a string that holds the encoding of an AMQP value) is decoded to that
-// value, and each list and map gets its shortest form. A stand-in is left as it is if its decoded value looks like a
-// stand-in too. The connection's filter also decodes outgoing stand-ins, so that value would be decoded twice.
+// Pack prepares v for sending. It gives each list and map its shortest form, and decodes each stand-in (a string that
+// holds the encoding of an AMQP value).
+//
+// The connection's filter also decodes outgoing stand-ins. So if a decoded value would look like a stand-in itself,
+// Pack leaves the decoding to the filter. Otherwise that value would be decoded twice.
 func Pack(v av.Value) av.Value { return pack(v, 0) }
 
 func pack(v av.Value, depth int) av.Value {

@@ -8,8 +8,8 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// The SDK releases a message that arrives between two receive calls, and ignores the result. If the
-// broker rejects the release, the message stays locked, and only the frames show which one it is.
+// The SDK releases a message that arrives between two receive calls, and ignores the result. If the broker rejects the
+// release, the message stays locked. Only the AMQP frames identify that message, so this file watches them.
 
 // Observer is notified of events on a receiving AMQP link that the SDK does not report. Its methods must not
 // block.
@@ -20,8 +20,8 @@ type Observer interface {
 	// Closed reports the unsettled messages of a link that the broker has closed. It is called before the SDK sees
 	// that the link is closed.
 	Closed(entity string, tags [][16]byte)
-	// Releases reports whether a message that is being abandoned must be released instead, which does not raise its
-	// delivery count. The SDK has no method for a release. If the broker rejects the release, the SDK's abandon
+	// Releases reports whether the filter must turn the SDK's abandon of a message into a release. A release does not
+	// raise the delivery count, but the SDK has no method for it. If the broker rejects the release, the SDK's abandon
 	// returns the error.
 	Releases(tag [16]byte) bool
 }
@@ -36,7 +36,8 @@ const (
 	fieldAddress, fieldFilter               = 0, 7    // in a link's source
 )
 
-// maxCredit is the SDK's limit of link credit. Only the latest maxCredit deliveries can still be released.
+// maxCredit is the SDK's limit of link credit: the most messages that it requests at a time. Only the latest maxCredit
+// deliveries of a link can still be released, so older ones are not tracked.
 const maxCredit = 5000
 
 // releases watches the AMQP frames in both directions of a connection, to detect when the client fails to hand a
@@ -116,8 +117,8 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 	case kind == transfer && fields[fieldTag].Is(av.Binary8) && fields[fieldDeliveryID].Is(av.Uint0, av.SmallUint, av.Uint):
 		if id, tag := uint32(fields[fieldDeliveryID].Unsigned()), fields[fieldTag].Data(); len(tag) == 16 && fields[fieldSettled].Unsigned() == 0 {
 			link.tags[id] = [16]byte(tag)
-			// Stop tracking the delivery that is maxCredit older. It was settled by its lock token, or will never be
-			// settled.
+			// Track only the latest maxCredit deliveries. An older one that is still listed was settled by its lock
+			// token on the management link, or will never be settled.
 			delete(link.tags, id-maxCredit)
 			delete(link.released, id-maxCredit)
 		}

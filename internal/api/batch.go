@@ -21,8 +21,10 @@ const (
 	maxPreviousKeys  = 16
 	maxBatchBody     = 4 << 20
 	batchConcurrency = 64
-	batchTimeout     = 35 * time.Second // leaves time for one Service Bus send before the HTTP server's write timeout
-	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
+	// A Service Bus send can still be running when batchTimeout expires. The value leaves time for that send to finish
+	// before the HTTP server's write timeout.
+	batchTimeout  = 35 * time.Second
+	batchItemForm = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
 )
 
 // batchItems are a batch's submissions as raw JSON, so that an invalid one does not fail the whole batch.

@@ -42,7 +42,7 @@ func charsetOf(r *http.Request) string {
 	return strings.ToLower(parameters["charset"])
 }
 
-// timeout is implemented by the errors of a connection.
+// timeout is an error that can report whether it is a timeout, as a net.Error does.
 type timeout interface {
 	error
 	Timeout() bool
@@ -152,8 +152,8 @@ func (srv *Server) limitBody(limit int64, next handlerFunc) handlerFunc {
 			return readProblem(err)
 		}
 		if size > smallBody {
-			// A body larger than MaxRequestBytes could never reserve its size. It reserves the whole limit instead, so
-			// no other large request runs at the same time.
+			// The semaphore bodyBytes holds only MaxRequestBytes, so a larger body could never acquire its full size.
+			// Such a body acquires the whole semaphore instead, and no other large request runs at the same time.
 			size = min(size, int64(srv.MaxRequestBytes))
 			ctx, cancel := context.WithTimeout(r.Context(), budgetWait)
 			defer cancel()

@@ -66,7 +66,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 	}
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
 	states := []struct {
-		prefix string // starts the continuation tokens that belong to this list
+		prefix string // the prefix of this list's continuation tokens
 		list   func(ctx context.Context, after string) ([]execution.Summary, string, error)
 	}{
 		{"children:", inOutbox(execution.LaneTasks)},

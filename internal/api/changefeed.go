@@ -24,10 +24,9 @@ const (
 	historyTimeout = 3 * time.Second
 )
 
-// Follow keeps the in-memory index of the newest executions, and the counts of RUNNING and FAILED ones, up to
-// date until ctx is cancelled. Once the index is loaded, Follow reads the change feed only while clients use the
-// index. If the feed starts to fail during that time, Follow keeps retrying, and the index is still served, with
-// a warning.
+// Follow keeps the in-memory index of the newest executions, and the counts of RUNNING and FAILED ones, up to date
+// until ctx is cancelled. Once the index is loaded, Follow reads the change feed only while clients use the index. If
+// those reads start to fail, Follow keeps retrying, and clients still get the index, with a warning that it is stale.
 func (srv *Server) Follow(ctx context.Context) error {
 	srv.readers.start()
 	var counting sync.WaitGroup
@@ -46,7 +45,9 @@ func (srv *Server) Follow(ctx context.Context) error {
 			if failures++; failures == 1 {
 				srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
 			}
-			if !f.behind { // no backoff while catching up, because clients get no list until a read succeeds
+			// Back off, unless the index is catching up after reading was suspended. In that case clients get no list
+			// at all until a read succeeds.
+			if !f.behind {
 				wait = retry.Delay(failures)
 			}
 		} else if failures > 0 {
@@ -93,7 +94,9 @@ func (srv *Server) advance(ctx context.Context, f *follower) error {
 			f.unchanged = 0
 			return err
 		}
-		if *f = (follower{behind: f.behind}); err != nil { // drop the feed position, which may no longer be valid
+		// Either Cosmos DB rejected the read, so the feed position may be invalid, or there are too many changes to
+		// catch up with. Drop the position, so that the index is loaded again.
+		if *f = (follower{behind: f.behind}); err != nil {
 			return err
 		}
 	}
@@ -120,7 +123,8 @@ func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
 }
 
 func (srv *Server) reportReload() {
-	// olderRows caches executions from before the period that the in-memory index covers. A reload may change that period.
+	// Clear the cache of executions that are too old for the in-memory index, because a reload may change how far back
+	// the index reaches.
 	srv.olderRows.set("", 0, nil)
 	if srv.Changed != nil {
 		srv.Changed(nil)
@@ -185,7 +189,7 @@ func (srv *Server) loadIndex(ctx context.Context) (*feedReader, error) {
 		window = min(max(5*window, 30*time.Second), srv.FollowWindow)
 		longer, err := srv.loadWindow(history, window)
 		if err != nil || longer == nil {
-			break // keep the shorter window; list requests query for older executions
+			break // keep the shorter window; a list request can still get older executions by a query
 		}
 		best = longer
 	}
@@ -237,9 +241,9 @@ const (
 // a list page. It reports whether it added any. This is needed after a burst, which can leave too many changes
 // to read from the change feed.
 //
-// The Cosmos DB gateway cannot sort across partitions, so backfill bisects on the creation time to find the
-// newest executions. After an error or a timeout, the index is marked partial. It still has every execution that
-// was created since x.floor.
+// The Cosmos DB gateway cannot sort across partitions, so backfill queries one period of creation times after another,
+// newest first. It halves a period that has too many executions. After an error or a timeout, the index is marked
+// partial, but still has every execution that was created since the time x.floor.
 func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 	ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
 	defer cancel()

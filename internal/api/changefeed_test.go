@@ -16,8 +16,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// listAll reads every page of the execution list. It counts the executions on the pages that are sorted, and on
-// all pages.
+// listAll reads every page of the execution list. It returns the number of executions on the sorted pages, which come
+// from the in-memory index, and the total number.
 func listAll(env *apitest.Env) (sorted, all int) {
 	for next := "/v1/executions?limit=200"; next != ""; {
 		p := getPage(env, next)

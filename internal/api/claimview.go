@@ -52,7 +52,7 @@ func viewOfMessage(m deadletter.Message, now time.Time) View {
 	case m.Claim != nil:
 		v = viewOfClaim(m.Claim, now)
 	// A dead letter with the reason InvalidMessage may be the scheduled retry of a task that has already made a call.
-	// Its effect is unknown unless Repairable rules that out.
+	// So its effect counts as unknown, unless it is repairable, which proves that it had no effect.
 	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil:
 		v.Effect = journal.EffectUnknown
 	case m.Verdict == deadletter.AlreadyDone:

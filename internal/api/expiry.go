@@ -100,7 +100,7 @@ func (srv *Server) WatchPauses(ctx context.Context) error {
 	for message.Pause(ctx, srv.Orchestrator.ReconcilePeriod) == nil {
 		states, err := srv.readTypeStates(ctx)
 		if err != nil {
-			continue // the relay and the reconciler report a Cosmos DB outage
+			continue // not logged, because the relay and the reconciler already log a Cosmos DB outage
 		}
 		for _, p := range states.Pauses {
 			for _, warning := range srv.pauseView(ctx, p, states).Warnings {

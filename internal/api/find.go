@@ -19,7 +19,7 @@ var keyQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 // withKey returns the executions of any age that were submitted under a key, and their children.
 //
 // Most execution IDs are derived from the API caller's name and the key. withKey therefore computes and reads
-// the possible IDs for each known caller, and for the additional callers in its last parameter. That costs three
+// the possible IDs for each known caller, and for the callers in the parameter "also". That costs three
 // point reads per caller.
 //
 // Some IDs cannot be derived, for example if the key was sent with an executionId or for a whole batch. Such a

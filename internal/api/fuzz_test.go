@@ -68,7 +68,8 @@ var seeds = map[fuzzed]int{
 // document, and that openapi.json documents every response.
 func FuzzAPI(f *testing.F) {
 	env := apitest.New(f, fixture.New(f, fixture.Options{NoDatabase: true}))
-	env.FollowPeriod, env.ReplaySettle = time.Hour, -time.Hour // no replay has to wait
+	// The negative ReplaySettle allows a replay immediately after an unknown outcome.
+	env.FollowPeriod, env.ReplaySettle = time.Hour, -time.Hour
 	env.DLQ.Messages = []delivery.Dead{{Sequence: 7, Body: []byte(`{}`)}}
 	listed := make(chan struct{})
 	once := sync.OnceFunc(func() { close(listed) })

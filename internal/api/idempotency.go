@@ -39,10 +39,11 @@ func unquoteKey(key string) string {
 	return keyEscapes.Replace(key[1 : len(key)-1])
 }
 
-// idForKey derives an execution ID from the caller and the idempotency key. Repeated requests thus get the same ID,
-// and only one of them can create the execution (orchestrator/O1). Without a key the ID is random.
-// Under database format 1, quotes around a key count as part of the key. An execution that was stored that way
-// keeps its ID.
+// idForKey derives an execution ID from the caller and the idempotency key. Repeated requests thus get the same ID, and
+// only one of them can create the execution (orchestrator/O1). Without a key the ID is random.
+//
+// Quotes around the key are ignored, except in database format 1. If an execution already exists under the ID that was
+// derived with the quotes, that ID is returned.
 func (srv *Server) idForKey(ctx context.Context, key string) (string, error) {
 	if key == "" {
 		return rand.Text(), nil

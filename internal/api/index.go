@@ -15,7 +15,8 @@ import (
 // maxIndexed limits the executions in the in-memory index. One entry is about half a KiB.
 const maxIndexed = 10_000
 
-// maxRecentCallers limits how many callers the index remembers. Each one adds point reads to a search by key.
+// maxRecentCallers limits how many API callers the index remembers. An execution's ID is derived from its key and its
+// caller, so a search by key costs point reads for every remembered caller.
 const maxRecentCallers = 20
 
 // staleAfter is how long a read of the change feed may be overdue before API responses warn of stale data.
@@ -31,8 +32,8 @@ type index struct {
 	asOf    time.Time            // when the feed was last read to its end
 	callers []string             // the callers of the executions seen so far, at most maxRecentCallers
 	partial bool                 // loading older executions (backfill) has not finished
-	// dropped has the task types of the executions that a reload removed from the index, with the newest creation time
-	// for each type.
+	// dropped remembers the task types of executions that a reload removed from the index, so that the API still lists
+	// those types. Each value is the creation time of the type's newest removed execution.
 	dropped map[string]time.Time
 }
 
@@ -44,8 +45,8 @@ func byAge(a, b *execution.Summary) int {
 func nextSecond(t time.Time) time.Time { return t.UTC().Truncate(time.Second).Add(time.Second) }
 
 // replace replaces x's entries with those of an index that has just been loaded. The former entries are dropped,
-// because their statuses are out of date. x still remembers their callers, and the task types of those that are
-// no older than the given window.
+// because their statuses are out of date. x still remembers their API callers. It also remembers each task type that
+// had an execution created within the given window.
 func (x *index) replace(loaded *index, window time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -146,8 +147,8 @@ func (x *index) caughtUp(at time.Time) {
 	x.asOf = at
 }
 
-// recentCallers returns the identities that submitted the indexed executions. Unlike the list of callers in Cosmos
-// DB, it includes those whose submissions were all handled by an earlier release of the orchestrator.
+// recentCallers returns the API callers that submitted the indexed executions. Cosmos DB stores a list of callers too.
+// But that list lacks a caller whose submissions were all handled by an earlier release of the orchestrator.
 func (x *index) recentCallers() []string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

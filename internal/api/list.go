@@ -99,9 +99,9 @@ func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// newest returns a page of the in-memory index. After the index's last page, the link to the next page queries
-// Cosmos DB for older executions. A search has no such link: it covers only the index, and the executions whose
-// key matches exactly.
+// newest returns a page of the in-memory index. After the index's last page, the link to the next page queries Cosmos
+// DB for older executions. A search by text or key gets no link to that query. It finds an older execution only by its
+// complete idempotency key.
 func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, older position, limit int) (ListPage, error) {
 	var page []execution.Summary
 	var floor, asOf time.Time

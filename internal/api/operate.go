@@ -25,8 +25,8 @@ type operation struct {
 	match orchestrator.Precondition // from If-Match
 }
 
-// readOperation parses the request of an operator action, and decodes its JSON into body. The pointer reason
-// must point to body's field for the operator's reason.
+// readOperation parses the request of an operator action, and decodes its JSON into body. The argument "reason" must
+// point into body, as in &body.Reason, because it is read after the decoding.
 func readOperation(r *http.Request, body any, form string, reason *string, required bool) (op operation, err error) {
 	if op.id, err = executionID(r); err != nil {
 		return op, err

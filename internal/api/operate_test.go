@@ -43,7 +43,8 @@ func TestCancel_RequiresIfMatch(t *testing.T) {
 		if cancelled.Status != execution.Cancelled || w.Header().Get("ETag") != string(stored.ETag) || last.By != "anonymous" || last.Detail != "ordered twice" {
 			t.Errorf("response %+v with ETag %s, stored %+v", cancelled, w.Header().Get("ETag"), stored)
 		}
-		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled { // so that no worker can acquire the claim
+		// The claim must be cancelled too, so that no worker can acquire it.
+		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled {
 			t.Errorf("the claim is %s", c.Status)
 		}
 		again := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag)
@@ -298,7 +299,8 @@ func TestOperate_RecordsFractionsButDecidesByTheStoreClock(t *testing.T) {
 		if v := env.View("a"); !v.History[2].At.Equal(time.Now()) || !v.EndedAt.Equal(failedAt) {
 			t.Errorf("ended at %v, history %+v", v.EndedAt, v.History)
 		}
-		// The delay now passes by the local clock, but not by the clock of Cosmos DB, which has only whole seconds.
+		// After this sleep, the wait before a replay is over by the local clock. The replay is still rejected, because
+		// the clock of Cosmos DB decides, and it has only whole seconds.
 		time.Sleep(env.ReplaySettle)
 		env.Post("/v1/executions/a/replay", `{"reason":"x","assertNothingApplied":true}`, 409, "may still take effect")
 	})

@@ -15,12 +15,12 @@ const (
 	maxPeriod       = 7 * 24 * time.Hour
 	olderRunningTTL = 10 * time.Second
 
-	olderRunningQueries = 20 // limits the queries of olderRunning, each of which finds at least one more task type
+	olderRunningQueries = 20 // the most queries that one call of olderRunning makes
 )
 
-// Overview is the response of GET /v1/overview. Its figures cover the executions created
-// between From and To, except that the RUNNING and FAILED counts cover the whole requested
-// period even if it is Truncated.
+// Overview is the response of GET /v1/overview. Its figures cover the executions created between From and To. If
+// Truncated is set, From is later than the start of the requested period. The RUNNING and FAILED counts then still
+// cover the whole requested period.
 type Overview struct {
 	From          time.Time    `json:"from"`
 	To            time.Time    `json:"to"`

@@ -17,8 +17,8 @@ const (
 	Operate Role = "operate" // signal, cancel, replay, resolve, discard, pause and resume
 )
 
-// Needs returns the role that a request requires, or "" for the health probes. It goes by
-// method instead of a list of routes, so that a new route is never open by oversight.
+// Needs returns the role that a request requires, or "" for the health probes. By default, GET and HEAD need Read, and
+// every other HTTP method needs Operate. So a new route is protected without being listed here.
 func Needs(r *http.Request) Role {
 	read := r.Method == http.MethodGet || r.Method == http.MethodHead
 	switch {

@@ -36,7 +36,7 @@ const (
 	BodyTooLarge         Problem = "body-too-large"
 	NotJSON              Problem = "not-json"
 	Misdirected          Problem = "misdirected"       // the API has no authentication, and the request's host is not a loopback name
-	InvalidExecution     Problem = "invalid-execution" // well-formed, but not executable
+	InvalidExecution     Problem = "invalid-execution" // the request is well-formed, but its task is invalid
 	KeyReused            Problem = "key-reused"        // the idempotency key was used with a different request
 	UnexpectedValue      Problem = "unexpected-value"  // a signal's value fails the check that its sender requested
 	PreconditionRequired Problem = "precondition-required"
@@ -142,7 +142,8 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {
 		service = "Service Bus"
-	} else if errors.Is(err, message.ErrNotFound) { // routine, so not logged: taskctl tries every key as an id
+	} else if errors.Is(err, message.ErrNotFound) {
+		// This is too common to log: taskctl first tries an operator's argument as an id, and only then as a key.
 		return problem{NoSuchResource, "no execution has this id"}
 	}
 	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))

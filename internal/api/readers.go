@@ -13,9 +13,9 @@ import (
 // Every orchestrator replica is charged request units for each change that it reads. So it reads the change feed
 // only while clients use the execution list or the overview.
 const (
-	// How long the change feed is still read after a request, so that a client that polls never waits for the
-	// in-memory index to catch up. The time is longer for the overview: catching up may reload the index, and the
-	// overview must then recount all RUNNING and FAILED executions.
+	// The change feed is still read for this long after a request. A client that polls therefore never waits for the
+	// in-memory index to catch up. The overview gets a longer time, because catching up costs it more: if the index is
+	// reloaded, the overview must recount all RUNNING and FAILED executions.
 	followAfterList     = 30 * time.Second
 	followAfterOverview = 10 * time.Minute
 

@@ -97,7 +97,8 @@ func (f *slowFeed) Changed(ctx context.Context, since time.Time, after string, l
 	return f.Views.Changed(ctx, since, after, limit)
 }
 
-// Outdated rows are not served while the index is slow to catch up (api/O3).
+// While the in-memory index of executions is slow to catch up with the change feed, the API returns 503 instead of
+// outdated rows (api/O3).
 func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &slowFeed{env.Views, 15 * time.Second}
@@ -192,8 +193,8 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 		expect("/v1/workers", http.StatusOK, cause)
 		expect("/v1/executions?key=k", http.StatusOK, `"executions":[]`)
 
-		// Fail the only task of type t. No query for running tasks finds the type now, so only the in-memory index
-		// could list it.
+		// Fail the only task of type t, so that the query for running tasks no longer finds the type. Only the
+		// in-memory index could list it now, and the index is outdated. Pausing the type must still succeed.
 		env.DeliverFailure("a", "Rejected")
 		env.Post("/v1/types/t/pause", `{"reason":"outage"}`, http.StatusOK, cause)
 		expect("/v1/types", http.StatusOK, cause)

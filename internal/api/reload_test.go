@@ -19,8 +19,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// burstViews repeats every change feed entry 25 times. 210 executions then exceed historyLimit, the most changes that
-// the API reads to catch up, so it reloads its in-memory index.
+// burstViews imitates a burst of changes by repeating every change feed entry 25 times. A test's 210 executions then
+// appear as 5,250 changes. That exceeds historyLimit, so the API reloads its in-memory index instead of catching up.
 type burstViews struct {
 	api.Views
 	failQueries atomic.Bool

@@ -81,8 +81,9 @@ func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 	})
 }
 
-// An operator replaces the payload (a repair), but a resolve changes the claim before any worker has stored the
-// repair. The repaired run therefore fails, and the operator must be able to undo the repair.
+// An operator replaces the payload (a repair). Before any worker has stored the repair in the claim, a resolve marks a
+// step as applied, which rules out a repair. The new run fails, and the operator must be able to restore the original
+// payload.
 func TestRepair_ThatNoWorkerStoredCanBeUndone(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")

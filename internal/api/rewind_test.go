@@ -79,15 +79,16 @@ func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	}
 }
 
-// A lagging replica is not mistaken for lost writes, so the index is not reloaded (api/O3).
+// A lagging Cosmos DB replica lacks the last writes, as a restored account does. The server must tell the two apart,
+// and not reload its in-memory index for mere lag (api/O3).
 func TestFollow_DoesNotReloadForALaggingReplica(t *testing.T) {
 	fixture.Run(t, fixture.Options{}, func(t *testing.T, f *fixture.Fixture) {
 		f.Must(f.Hub.SetLag("", control.Lag{Commits: 100}))
 		var lagging atomic.Bool
 		env, loads := followThrough(t, f, func(r *http.Request) (*http.Response, error) {
 			if r.Header.Get("A-Im") != "" && !lagging.Load() {
-				// With this session token, the emulator serves the feed from the primary replica once anything has been
-				// written.
+				// Keep this change feed read (header A-Im) away from the lagging replica. After the first write, this
+				// session token makes the emulator use the primary replica.
 				r.Header.Set(sessionHeader, "0:-1#1")
 			}
 			return f.Cosmos.Transport().Do(r)

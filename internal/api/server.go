@@ -21,16 +21,16 @@ type Views interface {
 	// the time "since". It returns the latest version of each execution. A page may be short or empty. The result
 	// "end" is true once the feed has been read up to the present.
 	Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error)
-	// Older returns one page of the executions that were created before the given time, a whole second, in no
-	// particular order. A page may be short or empty. The returned continuation token is empty after the last page.
-	// An invalid token in the parameter "after" causes message.ErrRefused.
+	// Older returns one page of the executions that were created before the given time, which must be a whole second.
+	// They are in no particular order. A page may be short or empty. The returned continuation token is empty after the
+	// last page. An invalid token in the parameter "after" causes message.ErrRefused.
 	Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error)
 	// Latest returns a context with which queries, including those of the outbox, see every write committed so far.
 	Latest(ctx context.Context) (context.Context, error)
 	// Callers returns the names of API callers that have submitted with an idempotency key.
 	Callers(ctx context.Context) ([]string, error)
-	// IndexedUnder returns the IDs of up to limit executions with the given key. It finds only executions whose ID
-	// cannot be derived from the key and a caller that Callers returns.
+	// IndexedUnder returns the IDs of up to limit executions with the given idempotency key. It omits the usual
+	// executions, whose ID can be computed from the key and one of the names that Callers returns.
 	IndexedUnder(ctx context.Context, key string, limit int) ([]string, error)
 	// Outbox returns the unsent outbox entries of one execution.
 	Outbox(ctx context.Context, id string) ([]execution.Entry, error)

@@ -35,8 +35,8 @@ type Offers struct {
 	AssertNewKey bool   // a replay with the assertion needs a new idempotency key
 	AssertLater  string // why an operator cannot yet assert that the call was not applied
 	Barred       bool   // no replay or resolve can start another run
-	Wake         bool   // repeating the stored signal would resend its wake-up message, which may be lost
-	CannotSend   error  // why no action that sends a message is offered
+	Wake         bool   // a signal is stored, but its wake-up may be lost; repeating the signal resends it
+	CannotSend   error  // why messages cannot be sent; if set, actions that send one are not offered
 
 	Correction wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
 
@@ -54,7 +54,7 @@ func SituationOf(v View) Situation {
 		return Situation{v, Offers{Cancel: v.Status == execution.Running, Signal: v.readsSignals()}}
 	}
 	o := Offers{Verdict: a.Verdict, Why: a.Why, Compensation: a.Compensation, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
-	if v.FailedWith(message.IdempotencyKeyReused) { // the claim is another task's
+	if v.FailedWith(message.IdempotencyKeyReused) { // the claim with this id belongs to a task with another payload
 		o.Verdict, o.Why = deadletter.PayloadConflict, "discard it, and submit it under a new id only if it is a separate task"
 		o.Compensation = wire.Compensation{}
 		return Situation{v, o}
@@ -211,9 +211,8 @@ func (s Situation) needsSignal() bool {
 	if len(s.AwaitedSignals()) == 0 || s.ArrivedSignal() != "" {
 		return false
 	}
-	// The timeout needs no check here: once it has passed by the clock of Cosmos DB, s.Waiting has neither of the
-	// reasons below. s.Waiting is nil if a worker holds the claim during the wait. That worker handles the timeout
-	// itself.
+	// s.Waiting already reflects the timeout: its reason changes once the timeout has passed by Cosmos DB's clock.
+	// s.Waiting is nil if a worker holds the claim during the wait. That worker handles the timeout itself.
 	return s.Waiting == nil || s.Waiting.Reason == claim.WaitSignal || s.Waiting.Reason == claim.WaitDiscarded
 }
 
@@ -232,8 +231,8 @@ func (v View) FailedWith(reasons ...string) bool {
 	return v.Failure != nil && slices.Contains(reasons, v.Failure.Reason)
 }
 
-// readsSignals reports whether a running workflow may still read a signal: it has reached a wait or started
-// another round, and its compensations have not started.
+// readsSignals reports whether to offer the operator a signal for this task. The task must be a running workflow that
+// has reached a wait or started another round. Its compensations must not have started.
 func (v View) readsSignals() bool {
 	return v.Status == execution.Running && v.Workflow != nil && v.Workflow.Compensating == "" &&
 		(v.Workflow.Round > 0 || slices.ContainsFunc(diagram.Rows(v.Workflow), diagram.Row.IsWait))

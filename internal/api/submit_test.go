@@ -243,7 +243,8 @@ func TestSubmit_KeyCreatesOneExecution(t *testing.T) {
 			into   *execution.Execution
 		}{
 			{body, http.StatusCreated, &first},
-			{`{"payload":{"age":36.0,"name":"Ada"},"type":"customer.create"}`, http.StatusOK, &again}, // equal under RFC 8785
+			// The same body as above in canonical JSON (RFC 8785), where field order does not matter and 36.0 is 36.
+			{`{"payload":{"age":36.0,"name":"Ada"},"type":"customer.create"}`, http.StatusOK, &again},
 			{`{"type":"customer.create","payload":{"name":"Bob"}}`, http.StatusUnprocessableEntity, nil},
 			{`{"type":"letter.print","payload":{"name":"Ada","age":36}}`, http.StatusUnprocessableEntity, nil},
 		} {
@@ -323,7 +324,7 @@ func TestSubmit_AcceptsMaximumNesting(t *testing.T) {
 			strings.Repeat(`{"a":`, 99) + `[]` + strings.Repeat("}", 99),
 			`["` + strings.Repeat("[{", 99) + `"]`,                        // brackets in a string do not count
 			`{"` + strings.Repeat(`[\"{`, 99) + `\\":["\\",{},"\u005b"]}`, // brackets in a field name do not count, however it is escaped
-			`[` + strings.Repeat(`[{}],`, 200) + `[]]`,                    // closed levels do not count
+			`[` + strings.Repeat(`[{}],`, 200) + `[]]`,                    // many brackets, but only three levels deep
 		} {
 			if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t","payload":`+payload+`}`); w.Code != http.StatusCreated {
 				t.Errorf("%.40s…: %d: %s", payload, w.Code, w.Body)

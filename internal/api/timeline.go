@@ -127,9 +127,9 @@ func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispa
 	return list
 }
 
-// mergeMoments merges an execution's history and its claim's attempts by time. Neither list is reordered, because
-// their times come from different clocks. An attempt without a time records an operator's action, and goes before
-// the first history note with the same fence.
+// mergeMoments merges an execution's history and its claim's attempts by time. Each list keeps its own order: the times
+// come from different clocks, so sorting by them could swap entries. An attempt without a time records an operator's
+// action, and goes before the first history note with the same fence.
 func mergeMoments(history []execution.Note, attempts []claim.Attempt) []diagram.Moment {
 	merged := make([]diagram.Moment, 0, len(history)+len(attempts))
 	for _, n := range history {

@@ -63,7 +63,8 @@ type ResultView struct {
 // storedView returns the view of an execution from its own record alone, without reading its claim.
 func storedView(s execution.Stored) View {
 	e := s.Execution
-	e.KeyFromValues, e.ResolvingRun = false, 0 // internal fields, which the response shows only as warnings and advice
+	// Hide these internal fields from the response. They only influence its warnings and advice.
+	e.KeyFromValues, e.ResolvingRun = false, 0
 	v := View{Execution: e, Discarded: e.Discarded()}
 	for _, r := range e.Repairs {
 		v.Repairs = append(v.Repairs, wire.Repair{Run: r.Run, At: r.At, By: r.By, Reason: r.Reason, Before: []byte(r.Before), After: []byte(r.After)})
@@ -166,8 +167,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.Sent, v.Expected = c.Sent(), c.Expected()
-	// Expected shows what a resolve must supply as the failed step's result. That is obsolete once a resolve or replay
-	// has started the next run.
+	// Unless v.Expected describes a signal, it describes the result that a resolve must supply for the failed step.
+	// Hide it once the execution is no longer FAILED, as when a resolve or replay has started the next run.
 	if v.Expected != nil && v.Expected.Signal == "" && v.Status != execution.Failed {
 		v.Expected = nil
 	}
@@ -269,7 +270,8 @@ func (srv *Server) childEffect(ctx context.Context, child execution.Child, cance
 	switch {
 	case child.Status == execution.Completed:
 		return journal.EffectApplied, nil
-	case child.Reason == message.IdempotencyKeyReused: // the claim is another execution's
+	case child.Reason == message.IdempotencyKeyReused:
+		// The child never ran: its ID, and so any claim with that ID, belongs to an unrelated execution.
 		return journal.EffectNone, nil
 	}
 	c, err := srv.Orchestrator.ReadClaim(ctx, child.ExecutionID)

@@ -26,7 +26,7 @@ func TestView_ExplainsWaitingAndEffect(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for id, test := range map[string]struct {
 			claim func(*claim.Claim)
-			want  string // the reason for waiting, then the effect before and after a cancel
+			want  string // three values: why the task waits (may be empty), its effect, and its effect after a cancel
 		}{
 			"queued":   {nil, "queued none none"},
 			"calling":  {apitest.Held, " unknown unknown"},

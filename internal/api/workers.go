@@ -65,8 +65,8 @@ func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]regist
 	}
 	var work []registry.Work
 	for _, row := range sample {
-		// No registered worker serves the sampled types. If a task is not waiting, an unregistered worker must be
-		// running it, which counts as progress for its type.
+		// The sample has only types that no registered worker serves. So if a task is not waiting, an unregistered
+		// worker must be running it. Treat its type as if one of its tasks had just finished.
 		if w := row.Waiting; w == nil {
 			finished[row.Type] = now
 		} else if w.Reason != WaitPaused && !isSuspension(w.Reason) {

@@ -46,7 +46,7 @@ func TestWorkers_NameTheTypesThatWaitWithoutAWorker(t *testing.T) {
 		env.DeliverFailure("letter", "Rejected")
 		expect(time.Hour, "[]")
 		env.Post("/v1/executions/letter/replay", `{"reason":"fixed","assertNothingApplied":true}`, http.StatusOK, "")
-		expect(time.Minute, "[]") // the replay is recent, although the execution is not
+		expect(time.Minute, "[]") // not listed yet: the wait for a worker counts from the replay, not the submission
 		expect(time.Minute, "[letter.print]")
 	})
 }

@@ -50,7 +50,7 @@ func mayBeDue(s execution.Summary, now time.Time) bool {
 	return s.Status == execution.Running && !s.RunAt.After(now) && !s.IdleUntil.After(now)
 }
 
-// maxSuspendedReads limits the claims that one search for a due task reads.
+// maxSuspendedReads limits how many claims one call of firstNotSuspended reads.
 const maxSuspendedReads = 64
 
 // firstNotSuspended returns the first execution that is not sleeping or waiting for a signal, or nil. Its second

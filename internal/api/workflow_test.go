@@ -67,7 +67,9 @@ func TestOverview_SkipsSuspendedWorkflows(t *testing.T) {
 		env.Post("/v1/executions/first/cancel", `{"reason":"x"}`, http.StatusOK, "", "If-Match", "*")
 		env.Create("second")
 		want(70, "", true)
-		env.ReconcileFor(env.ReconcileAge + 2*env.ReconcilePeriod) // the reconciler records that the workflows are waiting
+		// The reconciler marks the waiting workflows as idle. The overview then skips them without reading their
+		// claims.
+		env.ReconcileFor(env.ReconcileAge + 2*env.ReconcilePeriod)
 		want(70, "second", false)
 	})
 }

@@ -123,8 +123,8 @@ func (m *Middleware) authorize(r *http.Request) (api.Principal, error) {
 	return caller, err
 }
 
-// requireLoopbackHost prevents DNS rebinding (A5). A site that points its own name at
-// 127.0.0.1 shares an origin with this API, but cannot change the browser's Host header.
+// requireLoopbackHost prevents DNS rebinding (auth/A5). If a site points its own name at 127.0.0.1, the browser lets
+// the site's scripts call this API. Their Host header still has the site's name, so those requests are rejected.
 func (m *Middleware) requireLoopbackHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopbackHost(r.Host) {
@@ -161,7 +161,7 @@ func (e *missingRoleError) Error() string {
 // realm starts every WWW-Authenticate challenge.
 const realm = `Bearer realm="oneeffect"`
 
-// reject writes the error response for err. No error contains data from the token (A4).
+// reject writes the error response for err. No error contains data from the token (auth/A4).
 func (m *Middleware) reject(w http.ResponseWriter, r *http.Request, err error) {
 	problem, h := api.Unauthenticated, w.Header()
 	h.Set("Cache-Control", "no-store")

@@ -23,8 +23,8 @@ const (
 	SignOut      = "/sign-out"
 )
 
-// A browser accepts a __Host- cookie only from this host, over TLS or loopback, and for all
-// paths.
+// Because of the __Host- prefix, no other host can set these cookies. A browser accepts them only over TLS or loopback,
+// and only with Path=/.
 const (
 	tokenCookie = "__Host-oneeffect"
 	flowCookie  = "__Host-oneeffect-flow"

@@ -50,9 +50,9 @@ func (k Kind) String() string {
 	return [...]string{"undecided", "granted", "done", "withdrawn", "busy", "over", "refused", "replaced"}[k]
 }
 
-// clockResolution is the resolution of Cosmos DB's clock. Date and _ts are whole seconds, so a claim's age is
-// wrong by less than a second. Policy.ChallengerMargin allows for an age that is too high. The wait of a Busy
-// state adds this constant to allow for an age that is too low.
+// clockResolution is the resolution of Cosmos DB's clock. A claim's age is the response's Date header minus _ts. Both
+// are whole seconds, so the age can be up to a second too high or too low. If it is too high, Policy.ChallengerMargin
+// prevents an early takeover. In case it is too low, a Busy state adds clockResolution to its wait.
 const clockResolution = time.Second
 
 // Acquire decides whether the caller may acquire the claim. current is the stored claim, or nil if none exists.
@@ -88,7 +88,7 @@ func (a *acquisition) decide(old Claim) (Claim, State, bool) {
 		return old, State{Kind: Replaced, Claim: old}, false
 	case !req.hasPayload(old.Fingerprint, old.Digits):
 		return a.otherPayload(old)
-	case req.bringsRepair(&old): // a repair whose new payload has the same fingerprint as the old one
+	case req.bringsRepair(&old): // a repair can keep the fingerprint, as when it changes 2.0 to 2
 		return a.otherPayload(old)
 	case a.outranked(&old):
 		return old, State{Kind: Replaced, Claim: old}, false
@@ -124,14 +124,15 @@ type acquisition struct {
 	age    time.Duration
 	policy Policy
 
-	overtakes bool // this message resumes a workflow that another message was expected to resume
+	// overtakes is set if the workflow expected to be resumed by a different message: see journal.Workflow.Overtook.
+	overtakes bool
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
 
-// outranked reports whether the message can be dropped because it belongs to an earlier run than the claim (C24).
-// An existing queue has no reconciler to resend a task, so such a message may be the task's only one. It therefore
-// continues the claim's current run instead, unless its notAfter has passed.
+// outranked reports whether the message can be dropped because it belongs to an earlier run than the claim (C24). On
+// the task queue, such a message is always dropped. On an existing queue it may be the task's only message, and no
+// reconciler would resend it. There it is dropped only if its notAfter has passed and the claim is IN_PROGRESS.
 func (a *acquisition) outranked(c *Claim) bool {
 	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
 }
@@ -206,11 +207,11 @@ func unknown(description string) journal.Failure {
 	return journal.Failure{Reason: message.OutcomeUnknown, Description: description, Outcome: journal.EffectUnknown}
 }
 
-// After a handler has changed, its task may have to wait for a worker that still has the previous handler. During
-// that wait, none of the task's messages is dropped, because any of them may reach such a worker. Each resend by the
-// reconciler would therefore add another message. So a delivery rewrites the claim once its last write is
-// parkedRefresh old, which shows the reconciler that a message still exists (claim/C11). The message is delivered at
-// least every five minutes.
+// A task is parked while it waits for a worker that still has the previous version of its handler. Workers keep all of
+// its messages, because any of them may reach such a worker. So resends by the reconciler would pile up (claim/C11).
+//
+// To show the reconciler that a message still exists, a worker rewrites the claim if its last write is parkedRefresh
+// old. A parked task's message is delivered at least every five minutes.
 const (
 	parkedRefresh = 5 * time.Minute
 	parkedSilence = 3 * parkedRefresh // the reconciler resends the task after this long without a write
@@ -224,8 +225,8 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
 		return a.fail(old, unknown(callStarted))
-	// The downstream has accepted a long-running operation, so the outcome is not reported as OutcomeUnknown. A
-	// replay only resumes polling, so the operator need not assert that nothing was applied.
+	// The downstream has accepted a long-running operation, so a replay would only resume polling. Fail with
+	// HandlerChanged, because OutcomeUnknown would make the operator assert that nothing was applied.
 	case overdue && why.Reason == WaitHandlerChanged && old.Pending.Accepted != nil:
 		return a.fail(old, old.handlerChanged(why))
 	case overdue && why.Reason == WaitHandlerChanged:
@@ -312,8 +313,9 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": run a worker with the previous handler, and stop the others, which may receive the message instead"}
 }
 
-// HandlerWait limits how long a task of an existing queue waits, after its handler has changed, for a worker with
-// the previous handler. Operators cannot list such tasks, so the wait lasts only as long as a deployment may take.
+// HandlerWait limits how long a task of an existing queue waits, after its handler has changed, for a worker with the
+// previous handler. Operators cannot list these tasks while they wait. So a task waits only as long as a deployment may
+// take, and is then dead-lettered.
 const HandlerWait = time.Hour
 
 // handlerChanged returns the failure to store when a task gives up waiting for a worker that still has the

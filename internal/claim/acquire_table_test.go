@@ -21,7 +21,7 @@ func (s situation) windowPassed() bool {
 	return s.window == past || s.window == present
 }
 
-// doubtful reports whether, by the stored claim, a call may have had an effect that was not recorded.
+// doubtful reports whether the stored claim leaves open that a call had an effect that was not recorded.
 func (s situation) doubtful() bool {
 	if s.status == claim.StatusFailed {
 		return s.unknown
@@ -29,7 +29,8 @@ func (s situation) doubtful() bool {
 	return s.recordedKey || s.callStarted || s.step != noSteps
 }
 
-// clean reports whether the claim, an operator's assertion or the handler's steps rule out an unrecorded effect.
+// clean reports whether an unrecorded effect is ruled out. If the claim is doubtful, that takes either an operator's
+// assertion about a failed claim, or a non-idempotent handler whose earlier step has finished (sameStepLater).
 func (s situation) clean() bool {
 	return !s.doubtful() || s.status == claim.StatusFailed && s.asserted || !s.declaredKey && s.step == sameStepLater
 }
@@ -171,7 +172,8 @@ func (s situation) written(a expectation) claim.Claim {
 	}
 	c.Plan.Idempotent, c.Plan.NonIdempotent, c.Plan.Steps, c.KeySeconds = s.declaredKey, s.declaredStep(), s.plan(), 85500
 	if s.clean() {
-		c.Pending.Unrecorded, c.Pending.FirstCallAt = 1, requested // the key window restarts, because more than half of it has passed
+		// FirstCallAt is reset, which starts a new key window, because more than half of the old window has passed.
+		c.Pending.Unrecorded, c.Pending.FirstCallAt = 1, requested
 	}
 	c.Run = max(2, s.run)
 	c.Starts++

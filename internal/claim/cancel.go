@@ -51,8 +51,8 @@ func cancelled(old Claim, owner string, p Policy) Claim {
 var ErrLeased = errors.New("a worker holds the claim")
 
 // Supersede cancels a task because a resend of its message has completed under another claim id (worker/W8). The
-// parameter "by" is that id, which the cancelled claim's warning names. The task is then no longer listed as waiting or
-// overdue.
+// parameter "by" is that other id. It is recorded in the cancelled claim's warning. The task is then no longer listed
+// as waiting or overdue.
 //
 // Supersede returns the cancelled claim. It returns nil, and changes nothing, if the task must run to its end (see
 // mustFinish).
@@ -82,9 +82,9 @@ func (m *Manager) Supersede(ctx context.Context, id, by string) (*Claim, error) 
 	return &c, nil
 }
 
-// mustFinish reports whether a task must continue although its duplicate has completed. It must if it has started its
-// compensations, or has accepted a signal, such as a request for a refund. Signals do not count if the task has failed,
-// because an operator's replay must not repeat the duplicate's effects.
+// mustFinish reports whether Supersede must let the task continue, although a duplicate has completed under another
+// claim id. That applies once the task has started its compensations, or has accepted a signal, such as a refund
+// request. A signal does not protect a failed task, because replaying that task could repeat the duplicate's effects.
 func (c *Claim) mustFinish() bool {
 	return c.Workflow != nil && c.Workflow.Undoing != "" || c.SignalCount() > 0 && c.Status != StatusFailed
 }

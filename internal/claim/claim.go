@@ -32,7 +32,7 @@ type Claim struct {
 	TaskType    string   // selects the handler
 	Fingerprint string   // a hash of the type and payload
 	Digits      string   // tells apart payloads that differ only in long numbers, which Fingerprint rounds
-	Origin      *Origin  // what ID was derived from; set only on an existing queue
+	Origin      *Origin  // the values from which ID was derived; set only on an existing queue
 	Status      Status   // IN_PROGRESS until the run ends
 	Run         int      // the number of the current run, from 1; a replay starts the next
 	Repairs     []Repair // an operator's replacements of the payload, oldest first; Fingerprint and Digits describe the newest
@@ -46,29 +46,29 @@ type Claim struct {
 	LeaseSeconds    int         // the length of the lease, counted from the holder's last write
 	Starts          int         // this run's attempts, except those that ended by releasing the claim; limited by MaxStarts (C8)
 	Released        bool        // no worker holds the claim
-	NotBefore       time.Time   // when a released claim is due
+	NotBefore       time.Time   // when the next attempt is due, if the claim is released
 	Waiting         *Waiting    // why the task waits; may be outdated, so read it through WaitingFor
 	Deadline        time.Time   // overrides the message's deadline if later; read it through Schedule
 	NotAfter        time.Time   // overrides the message's notAfter if later; read it through LastsUntil
 	Carrier         Carrier     // the message that continues a workflow on an existing queue after a signal
 	CancelRequested bool        // no further call is authorised
-	MovingTo        string      // in a placeholder: the id of the only claim that may get its signals
+	MovingTo        string      // in a placeholder claim: the id of the only claim to which the signals may be moved
 
 	// What the task has done.
 
 	journal.Journal         // the finished steps and the pending one
 	Result          *Result // set once the task is completed
-	// ProvenRun shows whether the journal still accounts for the calls of every run, which a repair requires. If so,
-	// it equals Run, or is 0 in the first run. The proof is lost when an operator asserts that a call with an
-	// unknown outcome was not applied. It is also lost in a replay by an earlier release, which raises Run but not
-	// ProvenRun.
+	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. A repair
+	// is allowed only then. If so, ProvenRun equals Run, or is 0 in the first run. It stops matching when an operator
+	// asserts that a call with an unknown outcome was not applied. It also stops matching after a replay by an earlier
+	// release, which raises only Run.
 	ProvenRun int
 
 	// Information for operators.
 
 	Attempts    []Attempt // the first attempt and the newest ones, up to MaxAttempts
 	Warning     string    // the newest warning about a step's result, such as that a declared field is missing
-	KeySeconds  int       // how long after the first call a call may be repeated
+	KeySeconds  int       // the usable part of the key window, counted from the first call
 	CallSeconds int       // the longest call timeout of any holder
 
 	TTL     int            // time to live, in seconds from the last write

@@ -121,8 +121,8 @@ func TestResult_DigestCoversCanonicalForm(t *testing.T) {
 	}
 }
 
-// An oversized value is replaced by its digest, whether NewResult or the handler drops the value. The result's
-// digest covers the value's digest (claim/C2).
+// A result stores an oversized value's digest in place of the value, whether NewResult or the handler has dropped the
+// value. The digest of the whole result is then computed from the reference and that stored digest (claim/C2).
 func TestResult_ReplacesOversizedValueByDigest(t *testing.T) {
 	text := func(size int) string { return `"` + strings.Repeat("x", size-2) + `"` }
 	most, more := text(claim.MaxValue), text(claim.MaxValue+1)

@@ -61,8 +61,9 @@ func TestClock_SkewDoesNotMoveExpiry(t *testing.T) {
 	}
 }
 
-// A forward jump of the wall clock may mean that the machine slept, so the holder must give up its lease within
-// half a margin. A backward jump must not extend the lease (claim/C5, C6).
+// A forward jump of the wall clock may mean that the machine slept, so it counts as elapsed lease time. If that ends
+// the lease, the holder must notice within half of OwnerMargin. A backward jump must not extend the lease (claim/C5,
+// C6).
 func TestClock_WallJumpNeverExtendsLease(t *testing.T) {
 	for jump, left := range map[time.Duration]time.Duration{
 		-10 * time.Minute: validity - time.Second, time.Minute: validity - time.Minute - time.Second, 10 * time.Minute: 0,

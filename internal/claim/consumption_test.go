@@ -7,8 +7,9 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// Task "a" has consumed a signal. Another task must skip its copy if either copy was sent to a type and key that
-// several tasks may share. A copy that is accepted after RepeatWindow counts as a new signal (claim/C31).
+// A signal is stored in the claims of tasks "a" and "b", and "a" has consumed it. Task "b" must skip it if either copy
+// is Shared, that is, sent to a type and key that several tasks may have. A copy that is accepted after RepeatWindow
+// counts as a new signal (claim/C31).
 func TestConsumption_Excludes(t *testing.T) {
 	at := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {

@@ -25,9 +25,9 @@ func (s Schedule) DeadlineOf(c *Claim, now time.Time) time.Time {
 	return s.DeadlineFor(WaitRetrying, c, now)
 }
 
-// DeadlineFor returns when a task stops waiting for the given reason. A handler's own deadline is meant for
-// outages of the downstream. A task that waits for a missing or changed handler gets longer, so that a short
-// deadline does not fail it during a deployment.
+// DeadlineFor returns a task's deadline, which depends on the reason why the task waits. A handler's own deadline is
+// meant for outages of the downstream. A task that waits because its handler is missing or has changed gets more time,
+// so that a short deadline does not fail it during a deployment.
 func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time {
 	deadline, length := s.Deadline, cmp.Or(s.Length, message.DefaultDeadline)
 	if s.Length > 0 {
@@ -46,10 +46,10 @@ func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time 
 	return deadline
 }
 
-// start returns when the run started. The orchestrator always sets Deadline to the start plus
-// message.DefaultDeadline, because it does not know a handler's own deadline. So the start is Deadline minus
-// that default. This does not work if Deadline has reached NotAfter, as on an existing queue. QueuedAt is used
-// then.
+// start returns when the run started. The orchestrator always sets Deadline to the start plus message.DefaultDeadline,
+// because it does not know a handler's own deadline. So the start is Deadline minus that default. The exception is a
+// Deadline that is as late as NotAfter, as on an existing queue. It does not reveal the start, so QueuedAt is used
+// instead.
 func (s Schedule) start() time.Time {
 	if s.Deadline.Before(s.NotAfter) {
 		return s.Deadline.Add(-message.DefaultDeadline)

@@ -49,8 +49,8 @@ type Document struct {
 	CallStarted bool `json:"callStarted"`
 	// FirstCallAt starts the key window, the time for which the downstream retains the idempotency key.
 	FirstCallAt time.Time `json:"firstCallAt,omitzero"`
-	// Starts counts this run's attempts that did not release the claim. It limits how often a task can
-	// crash workers (C8).
+	// Starts counts this run's interrupted attempts, plus the current attempt: acquiring the claim adds 1, and
+	// releasing it subtracts 1. A limit on Starts stops a task that keeps crashing workers (claim/C8).
 	Starts int `json:"starts"`
 	// Answered counts this run's failed calls that count against the handler's limit of tries. In a
 	// workflow, it restarts with each step.
@@ -86,9 +86,9 @@ type Document struct {
 	// Plan lists the steps of the handler that ran the task last, so that a changed handler is detected
 	// (C11). In a workflow, it has only the pending step.
 	Plan []journal.PlannedStep `json:"plan,omitzero"`
-	// CleanFence shows how many attempts may have made a call whose outcome was never recorded. That count
-	// (journal.Pending.Unrecorded) is Fence minus CleanFence. The count itself is not stored, because a 0.1.0 worker
-	// would not update it. Such a worker does raise Fence, so its attempt is counted.
+	// CleanFence is Fence minus the number of attempts that may have made a call without recording its outcome
+	// (journal.Pending.Unrecorded). That number is not stored directly, because a 0.1.0 worker would not update it.
+	// Such a worker does raise Fence, which adds its attempt to the difference.
 	CleanFence int64 `json:"cleanFence,omitzero"`
 	// CancelRequested forbids further calls. The holder may still record the call that it has started
 	// (C12).
@@ -108,8 +108,8 @@ type Document struct {
 	KeyRun int `json:"keyRun,omitzero"`
 	// KeySeconds is how long after FirstCallAt a call may be repeated under its key.
 	KeySeconds int `json:"keySeconds,omitzero"`
-	// CallSeconds is the longest call timeout that any holder has had. A replay that asserts that nothing was applied
-	// must wait until the last call can no longer be running, so a long timeout delays it.
+	// CallSeconds is the longest call timeout that any holder has had. It shows how long the last call may keep
+	// running. During that time, an operator cannot replay the task with an assertion that nothing was applied.
 	CallSeconds int `json:"callSeconds,omitzero"`
 	// Origin holds the consumer name, type and key from which the claim's id was derived. It is set only for a message
 	// of an existing queue.
@@ -120,9 +120,9 @@ type Document struct {
 	Warning string `json:"warning,omitzero"`
 	// Resolutions lists the steps whose results an operator has supplied, oldest first.
 	Resolutions []journal.Resolution `json:"resolutions,omitzero"`
-	// ProvenRun equals Run if the journal accounts for the calls of every run. Only then may an operator replace the
-	// payload (claim/C20). It is 0 in the first run, and -1 once an operator has asserted that a call with an unknown
-	// outcome was not applied.
+	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. Only
+	// then may an operator replace the payload (claim/C20). If so, ProvenRun equals Run, or is 0 in the first run. It
+	// is -1 once an operator has asserted that a call with an unknown outcome was not applied.
 	ProvenRun int `json:"provenRun,omitzero"`
 	// Repairs lists the replacements of the payload, oldest first.
 	Repairs []Repair `json:"repairs,omitzero"`
@@ -139,8 +139,8 @@ type Document struct {
 	Signals []journal.Signal `json:"signals,omitzero"`
 	// SignalsFrom is the run of the last repair, or 0. No wait consumes a signal of an earlier run.
 	SignalsFrom int `json:"signalsFrom,omitzero"`
-	// NotAfter is the time after which no worker runs the task, once a workflow's wait has extended the
-	// message's limit.
+	// NotAfter is the time after which no worker runs the task. It is set only once a workflow has extended the
+	// notAfter of its message, as a wait does.
 	NotAfter time.Time `json:"notAfter,omitzero"`
 
 	// Carrier identifies the message that continues a workflow on an existing queue. It is set once the wake-up

@@ -78,7 +78,8 @@ func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) {
 				err = json.Unmarshal(text, &written)
 			}
 			if strings.HasPrefix(name, "c56e1dc/") {
-				delete(written, "exact") // release 0.1.0 did not write this field, but preserves it
+				// The current release may add the field "exact". That is harmless, because release 0.1.0 preserves it.
+				delete(written, "exact")
 			}
 			if err != nil || !reflect.DeepEqual(written, fields) {
 				t.Errorf("wrote %s, %v; want %v", text, err, fields)

@@ -166,7 +166,7 @@ func (w *env) acquiring(ctx context.Context, d *claim.Manager, req claim.Request
 	}
 }
 
-// wantVersion fails the test if the stored claim no longer has the ETag of before.
+// wantVersion fails the test if the claim has been written since the given version was read.
 func (w *env) wantVersion(before claim.Stored) {
 	w.t.Helper()
 	if after := w.stored(); after.ETag != before.ETag {

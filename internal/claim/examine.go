@@ -18,7 +18,7 @@ type Execution struct {
 	Repaired    bool    // an operator has replaced the payload, so the claim may still have the old fingerprint
 	Run         int
 	NotAfter    time.Time
-	DeadLetter  string    // the reason of the task's dead letter; empty if the execution is merely overdue
+	DeadLetter  string    // why the task's message was dead-lettered; empty if the execution is merely overdue
 	Suspended   bool      // the orchestrator has seen earlier that the task is a waiting workflow
 	Now         time.Time // by the clock of Cosmos DB
 }
@@ -75,9 +75,9 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		// Clear Carrier, the id of the message that continues the workflow, so that Claim.Superseded drops none of the
-		// workflow's messages (claim/C18). The orchestrator or an operator writes this failure, so no worker has
-		// reported it yet.
+		// The orchestrator or an operator writes this failure, so no worker has reported it yet. Workers must therefore
+		// not drop any of the workflow's messages as superseded (claim/C18). Clearing Carrier, the id of the message
+		// that continues the workflow, ensures that.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true

@@ -107,8 +107,8 @@ func TestExamine_FinishedStepsAreAnEffect(t *testing.T) {
 	}
 }
 
-// After a cancel, the claim authorises no further call. Its effect is "none" only if no call can have been
-// applied, or can still be (claim/C12, C13, orchestrator/E8).
+// After a cancel, the claim authorises no further call. Its effect is "none" only if it is certain that no call was
+// applied, and that none will be (claim/C12, C13, orchestrator/E8).
 func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) {
 	const live, expired = 305 * time.Second, 306 * time.Second
 	clean := func(c *claim.Claim) { c.Pending.Unrecorded = 0 }

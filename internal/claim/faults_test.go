@@ -43,7 +43,8 @@ func (r *observer) startWork(worker string, fence int64) {
 	r.working, r.fences[fence] = worker, worker
 }
 
-// stopWork records that a worker has stopped working on the claim. Call it before any other worker can find out.
+// stopWork records that a worker has stopped working on the claim. Call it before another worker can acquire the claim,
+// or startWork reports two holders.
 func (r *observer) stopWork(worker string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// Operators read claims in Cosmos DB, so every field that one can contain is explained where it is declared.
+// Operators read stored claims in Cosmos DB, so every field of a stored claim must have a comment in the source.
 func TestDocument_EveryFieldHasAComment(t *testing.T) {
 	comments := map[string]map[string]bool{} // by package, then by Type.Field
 	seen := map[reflect.Type]bool{}

@@ -42,10 +42,10 @@ type Lease struct {
 	claim     Claim       // as last written or read; changed only while the lock l.writer is held
 	etag      ETag        // the ETag of claim; guarded by the writer lock
 	renewedAt Reading     // the time just before the last successful write was sent
-	expiry    *time.Timer // checks whether the lease is still valid
+	expiry    *time.Timer // runs checkExpiry, which cancels ctx once the lease can no longer be trusted
 	renewal   *time.Timer // reset only while holding the lock Lease.writer
 
-	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
+	calling  bool         // StartCall has authorised a non-idempotent call that is still pending; see Release
 	calls    []CallRecord // this attempt's downstream requests; saved with every write
 	staged   []stagedChange
 	view     *Claim // caches l.claim with the changes from Stage; reset when l.claim changes
@@ -85,8 +85,8 @@ func (l *Lease) Claim() Claim {
 	return l.current()
 }
 
-// Remaining returns how much longer the holder may rely on the lease. That time ends OwnerMargin before the lease
-// expires, counting the lease from just before the last write was sent (claim/C5).
+// Remaining returns how much longer the holder may rely on the lease. The lease counts from just before the last
+// successful write was sent. The holder stops relying on it OwnerMargin before it expires (claim/C5).
 func (l *Lease) Remaining() time.Duration {
 	if l.ctx.Err() != nil {
 		return 0
@@ -255,9 +255,9 @@ func (l *Lease) Fail(ctx context.Context, f journal.Failure) (State, error) {
 
 // Release gives up the claim after the handler has returned.
 //
-// Once StartCall has authorised a non-idempotent call, Release fails unless the task will wait for a poll or a
-// lookup. It checks l.calling for that, not the stored CallStarted: an unconfirmed write may have set CallStarted
-// although no call followed.
+// While a non-idempotent call is pending, the claim may be released only to wait for a poll or a lookup. l.calling
+// shows whether such a call is pending. The stored CallStarted is not reliable for this, because an unconfirmed write
+// may have set it although no call followed.
 //
 // If the write finds the signal that the workflow was about to wait for, the caller keeps the claim, and the
 // returned state is Acquired.
@@ -296,7 +296,7 @@ type Clock func() Reading
 // more.
 type Reading struct {
 	Monotonic time.Time // used only to measure the time between readings
-	Wall      time.Time // without a monotonic reading
+	Wall      time.Time // has its monotonic part stripped, so that Time.Sub uses the wall clock
 }
 
 func (r Reading) since(earlier Reading) time.Duration {

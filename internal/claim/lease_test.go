@@ -19,7 +19,8 @@ import (
 // validity is how long a holder relies on its lease after sending a write.
 const validity = 290 * time.Second
 
-// aMinute is how long most of these tests wait before a write, so that Lease.Ensure has to renew the lease.
+// aMinute is how long most of these tests wait before a write. That leaves 230 s of validity, so the call of
+// Lease.Ensure below, which asks for 240 s, has to renew the lease.
 const aMinute = time.Minute
 
 // writes lists every kind of write that a claim's holder can make, each with a check of the claim that it stores.

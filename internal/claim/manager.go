@@ -36,9 +36,9 @@ type Manager struct {
 // maxRounds limits how often a Manager tries one operation on a claim, if writes conflict or requests fail.
 const maxRounds = 8
 
-// Acquire requests a claim. Only the state Acquired comes with a Lease, which the caller
-// must close. After an error the caller holds nothing: a write that arrives late can only
-// create a lease that expires.
+// Acquire requests a claim. Only the state Acquired comes with a Lease, which the caller must close. After an error the
+// caller holds no lease. Cosmos DB may still apply its write later, but no worker renews the resulting lease, so it
+// expires.
 func (m *Manager) Acquire(ctx context.Context, req Request) (*Lease, State, error) {
 	if other := m.enter(req.ID); other != nil {
 		state, err := m.duplicate(ctx, req, other)
@@ -73,8 +73,8 @@ func (m *Manager) peek(ctx context.Context, req Request, wait time.Duration) (St
 }
 
 // duplicate returns the state of a task that another delivery in this process is handling. It waits up to
-// req.DuplicateWait for that delivery, and then reads the claim without acquiring it. Duplicates of a completed
-// task can therefore all be settled at once.
+// req.DuplicateWait for that delivery, and then reads the claim without acquiring it. Reads need not wait for each
+// other, so all duplicates of a completed task can be settled at once.
 func (m *Manager) duplicate(ctx context.Context, req Request, other <-chan struct{}) (State, error) {
 	wholeLease := m.Lease + m.ChallengerMargin
 	select {
@@ -152,7 +152,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 			return State{Kind: Acquired, Claim: current.Claim}, nil // our own write, whose response was lost
 		}
 		old, age := current.claim()
-		if old != nil && old.MovingTo != "" { // the signals in this placeholder belong to another task
+		// This placeholder's signals are being moved to another task's claim. Finish the move, and then read again.
+		if old != nil && old.MovingTo != "" {
 			if last = a.manager.finishMove(ctx, current); errors.Is(last, message.ErrRefused) {
 				return State{}, fmt.Errorf("move the signals of claim %s: %w", a.req.ID, last)
 			}

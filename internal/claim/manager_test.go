@@ -237,7 +237,8 @@ func TestManager_DuplicateInProcessIsBusy(t *testing.T) {
 		}
 		w.wantRequests("worker-1", "read 200")
 		w.resetRequests()
-		// Even an expired lease is not taken over by the process that holds it.
+		// While the first delivery's Lease is open, its own process does not take over, even after the lease has
+		// expired.
 		w.hub.Jump(time.Hour)
 		if v := w.notAcquired(d, task(again)); v.Kind != claim.Busy {
 			t.Errorf("an hour later by the clock of Cosmos DB: %s, want busy", v.Kind)

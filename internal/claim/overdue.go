@@ -53,7 +53,8 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)
-	// reached is how far the workers have got: they count as having received every message that was due earlier.
+	// Lateness is measured up to the time "reached": the workers are assumed to have received every message that was
+	// due before it. That time is c.Now, unless the workers hold back the task type or have a backlog.
 	reached := c.Now
 	if c.Types.Defers(task.TaskType) {
 		reached = c.Now.Add(-maxBacklog)
@@ -77,9 +78,9 @@ func (c *Claim) Discarded() bool {
 	return c.Waiting != nil && c.Waiting.Reason == WaitDiscarded && c.Waiting.Fence == c.Fence
 }
 
-// Discard records in Claim.Waiting that an operator has discarded the message of an unfinished or failed task.
-// It records nothing if a worker has acquired the claim after the given fence. The next acquisition or resolve
-// makes the record obsolete. The claim's TTL is unchanged.
+// Discard records in Claim.Waiting that an operator has discarded the message of an unfinished or failed task. It
+// records nothing if the claim's fence is newer than the given one, because a worker has then acquired the claim again.
+// The next acquisition or resolve makes the record obsolete. The claim's TTL is unchanged.
 //
 // Setting Waiting is safe on a FAILED claim too, because no version of oneeffect treats such a claim as waiting.
 func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Claim, write bool) {

@@ -60,9 +60,9 @@ func (m *Manager) finishMove(ctx context.Context, early *Stored) error {
 		return err
 	}
 	next := early.Claim
-	// Cancel the move only if the target can never store another signal. If the target is merely full, keep MovingTo,
-	// so that no other task gets the remaining signals. The target may have room later, and a slower process that is
-	// making the same move may then copy them to it.
+	// Cancel the move only if the target can never store another signal. If the target is merely full, keep MovingTo.
+	// Another process may still be making the same move, and may copy the remaining signals once the target has room.
+	// So no other task may get those signals.
 	if target.Status == StatusCompleted || target.Status == StatusCancelled {
 		next.MovingTo = ""
 	}
@@ -121,13 +121,14 @@ func (m *Manager) removeSignals(ctx context.Context, early *Stored, next Claim, 
 	return err
 }
 
-// CopySignals returns the target of a move with a placeholder's signals added. The parameter "early" is the
-// placeholder, and "current" is the stored target. If the target is nil, the result is a new placeholder.
+// CopySignals adds the signals of the placeholder claim "early" to the claim "current", and returns the result. If
+// "current" is nil, the result is a new placeholder.
 func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 	e := Execution{ID: early.MovingTo, TaskType: early.TaskType, Origin: early.Origin, Run: 1}
 	for _, s := range early.Signals {
-		// Give the signal the target's run, because waits ignore a signal from a run before the last repair. This
-		// signal was accepted after that repair, because a worker moves signals before it repairs.
+		// Raise the signal's run to the target's. Otherwise the signal could look older than the target's last repair,
+		// and the workflow would ignore it. It cannot really be older: a worker moves the signals out of the
+		// placeholder before it stores a repair.
 		if current != nil {
 			s.Run = max(s.Run, current.Run)
 		}
@@ -137,9 +138,9 @@ func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 		}
 		current, write = &next, write || added
 	}
-	// If the target is a placeholder too, put the signals of early first. They are the older ones, because early has
-	// the task's former id. That includes any that a repeated request has already stored in the target, behind newer
-	// signals.
+	// If the target is a placeholder too, put the moved signals first. They are older, because they were stored under
+	// the task's former id. A repeated request may already have stored one of them in the target, behind newer signals.
+	// That one goes to the front too.
 	if next.AwaitsMessage() {
 		older := slices.DeleteFunc(slices.Clone(early.Signals), func(s journal.Signal) bool { return next.FindSignal(s.ID) == nil })
 		newer := slices.DeleteFunc(slices.Clone(next.Signals), func(s journal.Signal) bool { return early.FindSignal(s.ID) != nil })
@@ -150,9 +151,9 @@ func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 	return next, write
 }
 
-// sortLastSignal moves the claim's last signal, which was just copied from a placeholder, ahead of newer unconsumed
-// signals, such as those sent directly to this claim's id. It does nothing while a worker holds the claim, because that
-// worker may already have consumed one of the newer signals.
+// sortLastSignal puts the claim's last signal, which was just copied from a placeholder, into time order. It moves the
+// signal ahead of unconsumed signals that were accepted later, such as those sent directly to this claim's id. It does
+// nothing while a worker holds the claim, because that worker may already have consumed one of them.
 func (c *Claim) sortLastSignal() {
 	if c.held() {
 		return

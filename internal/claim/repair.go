@@ -26,7 +26,7 @@ type Repair struct {
 	// The next two fields identify the replaced payload. They are empty if the task had no claim before the repair.
 
 	Fingerprint string `json:"fingerprint,omitzero"` // Claim.Fingerprint before the repair
-	Digits      string `json:"digits,omitzero"`      // the former Claim.Digits
+	Digits      string `json:"digits,omitzero"`      // Claim.Digits before the repair; covers long numbers, which Fingerprint rounds
 
 	// The fields below are set only on an existing queue, where no execution records the repair.
 
@@ -60,7 +60,8 @@ func (c *Claim) Repairable() error {
 	return nil
 }
 
-// unproven is the value of ProvenRun once a replay has discarded the record of a call with an unknown outcome.
+// unproven is the value of Claim.ProvenRun once a replay has discarded the record of a call with an unknown outcome. It
+// equals no run number, so the method proven returns false from then on.
 const unproven = -1
 
 // proven reports whether the journal still records every call, from any run, that may have had an effect. A
@@ -96,8 +97,9 @@ func (r *Request) hasReplacedPayload(c *Claim) bool {
 func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	req := &a.req
 	later := req.Run > old.Run
-	// On an existing queue, no execution stores the payload that a repair has replaced. A message with that payload
-	// may be its last copy, so the message is not dropped if the repaired task has failed without an effect.
+	// A message with a payload that a repair has replaced is normally dropped. But on an existing queue, it may be the
+	// last copy of that payload, because there is no execution to store it. So there the message is not dropped if the
+	// repaired task has failed without an effect.
 	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
 	case req.hasReplacedPayload(&old) && !later && !stillWanted:
@@ -105,7 +107,8 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	case req.Repair == nil:
 	case later && a.tooOld():
 		return old, State{Kind: Rejected, Reason: message.TooOld, Claim: old}, false
-	// Only a failed claim is repaired, so an IN_PROGRESS claim must come from a lagging replica.
+	// An operator can request a repair only after the claim has failed. So this IN_PROGRESS version must come from a
+	// lagging replica, and the worker tries again shortly.
 	case later && old.Status == StatusInProgress:
 		return old, State{Kind: Busy, Wait: clockResolution, Claim: old}, false
 	case later && old.Repairable() == nil:
@@ -123,8 +126,8 @@ func (a *acquisition) repair(old Claim) Claim {
 	next.Status, next.Starts, next.Deadline, next.Warning = StatusInProgress, 0, time.Time{}, ""
 	next.enterRun(a.req.Run)
 	// The workflow may consume only signals that were sent in the run of the repair (Repair.Run) or later. That is
-	// usually the request's run. It is an earlier run if the repaired execution failed before any worker saw it, and
-	// was then replayed.
+	// usually the request's run, but not always: a repair may start run 2, which fails before any worker sees it, and a
+	// replay then requests run 3.
 	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)}
 	next.Rounds = old.Rounds
 	next.Rounds.Payload = ""
@@ -139,9 +142,9 @@ func (a *acquisition) recordRepair(c *Claim, fingerprint, digits string) {
 	c.Repairs = append(slices.Clip(c.Repairs), r)
 }
 
-// endRepairedRun handles the message of a run whose payload an operator has repaired, if the claim was resolved,
-// cancelled or failed before a worker could store the repair. The execution is waiting for that run, so the worker
-// must still report an outcome.
+// endRepairedRun handles the message of a repair that can no longer run: the claim was resolved, cancelled or failed
+// before a worker could store the repair. The execution is still waiting for the repair's run, so the worker must
+// report an outcome for it.
 func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	switch {
 	case old.Status == StatusCompleted:

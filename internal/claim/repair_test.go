@@ -94,8 +94,8 @@ func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) {
 	}
 }
 
-// After a repair, waits ignore only the signals of runs before the repair. Here the execution was repaired in run
-// 2, which failed before a worker saw it (claim/C20).
+// After a repair, a workflow ignores only the signals that were sent before the repair's run (claim/C20). Here the
+// repair started run 2, which failed before a worker saw it. Run 3 must still get the signal from run 2.
 func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) {
 	for run, want := range map[int]bool{1: false, 2: true, 3: true} {
 		signal := journal.Signal{ID: "1", Name: "vote", Run: run}
@@ -162,8 +162,8 @@ func TestRepair_OfAnExecutionEndsItsRunAfterAResolve(t *testing.T) {
 	}
 }
 
-// A dead letter that another tool resubmits reopens its task once, and only if a replay needs no assertion
-// (claim/C22).
+// If another tool resubmits a dead letter, the failed task runs again, but only once. It does not run again if a replay
+// would need an operator's assertion (claim/C22).
 func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) {
 	reopened := rejectedRun(t, held(failed), ofRun(2), asResubmit)
 	for name, c := range map[string]*claim.Claim{"again": reopened, "in doubt": held(nonIdempotent, failedWith(message.OutcomeUnknown, journal.EffectUnknown))} {

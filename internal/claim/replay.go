@@ -21,8 +21,8 @@ const (
 	ReplayNeedsHandler               // a plain replay is harmless, but needs the handler's previous version
 )
 
-// defaultKeyLife is assumed for a claim that does not record its key window: the
-// default window less the default margin and call timeout.
+// defaultKeyLife is how long after the first call a call may be repeated, if the claim does not record that in
+// KeySeconds. It is the default key window, minus the default safety margin and the default call timeout.
 const defaultKeyLife = 24*time.Hour - 15*time.Minute - 20*time.Second
 
 // Replay returns what a replay of the claim would need at the given time, assuming that the handler's steps have
@@ -61,15 +61,14 @@ func (c *Claim) StoredError() bool {
 	return c.Status == StatusFailed && c.Failure.StoredRejection && c.InDoubt()
 }
 
-// PermitsNewKey reports whether an operator may request a new idempotency key. If a call may have been applied,
-// that needs two things: the operator asserts that it was not, and the downstream keeps returning an error for
-// the old key. Otherwise the old key stays, because it prevents a second effect if the assertion is wrong.
+// PermitsNewKey reports whether an operator may request a new idempotency key. If a call may have been applied, the
+// operator must assert that it was not, and the downstream must keep returning an error for the old key. An assertion
+// alone is not enough, because the old key prevents a second effect if the assertion is wrong.
 func (c *Claim) PermitsNewKey(asserted bool) bool {
 	return c.NewKeyAllowed() || asserted && c.StoredError()
 }
 
-// shortCall is the longest call timeout that the default wait before an asserted replay covers. ReplayDelay adds
-// any longer timeout to that wait.
+// shortCall is the longest call timeout for which the default replay delay is long enough; see ReplayDelay.
 const shortCall = 55 * time.Second
 
 // ReplayDelay returns how long after the task's failure its last call may still take effect. A replay in which an
@@ -100,7 +99,8 @@ func reopen(old Claim, req *Request) Claim {
 	case !req.Asserted: // unless the operator asserts that nothing was applied, the new run inherits the state of earlier calls
 		next.Pending.Accepted, next.Pending.FirstCallAt = old.Pending.Accepted, old.Pending.FirstCallAt
 		if old.InDoubt() {
-			next.Pending.Unrecorded = int(old.Fence) // any attempt so far may have applied the step
+			// Any attempt so far may have applied the step. Each attempt raised the fence, so this counts them all.
+			next.Pending.Unrecorded = int(old.Fence)
 		}
 	}
 	return next

@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// lagging makes reads without a session token return old versions of claims. An error response carries a session
-// token with which the current version can be read.
+// lagging makes reads without a session token return old versions of claims. A worker can still read the current
+// version after a failed write, because even an error response, such as a 412, carries a session token.
 func (w *env) lagging(behind time.Duration) {
 	w.t.Helper()
 	if err := w.hub.SetLag("claims", control.Lag{Duration: control.Duration(behind)}); err != nil {
@@ -77,7 +77,8 @@ func TestReplica_ResultIsFound(t *testing.T) {
 }
 
 // The response to a holder's write is lost while a replica lags by an hour. The holder reads the claim back with the
-// session token of its create, which that replica cannot serve, and so finds the write (claim/C9).
+// session token that it got when it created the claim. The lagging replica is too old for that token, so the read
+// returns the current version, and the holder finds its write (claim/C9).
 func TestReplica_HolderReadsOwnWrites(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(time.Hour)

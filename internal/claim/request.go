@@ -13,7 +13,7 @@ type Request struct {
 	Handler
 	Source Source
 
-	Schedule Schedule  // limits how long the task waits for a worker with its previous handler
+	Schedule Schedule  // if the handler has changed, limits the wait for a worker that still has the old handler
 	NotAfter time.Time // Schedule.NotAfter, or a later time that a workflow's wait has put in the message
 	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
 	Carrier  string    // the message's id; for a scheduled retry, the id of the original message
@@ -43,7 +43,7 @@ type Replay struct {
 	Asserted    bool    // an operator asserts that nothing was applied
 	NewKey      bool    // an operator requests a new idempotency key
 	Resubmitted bool    // another tool resent a dead letter, so no operator has seen whether a replay is safe
-	Repair      *Repair // set if the payload may replace the claim's payload; it is recorded in Claim.Repairs
+	Repair      *Repair // set if the message's payload may replace the claim's; the entry to add to Claim.Repairs
 }
 
 // Handler is what the requesting worker's handler declares.
@@ -57,11 +57,11 @@ type Handler struct {
 // Source describes the queue that a task's messages come from. It is set when a message is decoded.
 type Source struct {
 	// HasReconciler means that the reconciler resends a lost message, and that operators can list a waiting task.
-	// Without a reconciler, any message may be its task's only message, and HandlerWait limits how long a task waits
-	// for a worker that has its handler.
+	// Without a reconciler, dropping a message could lose its task. Also, a task whose handler has changed then waits
+	// at most HandlerWait for a worker with the old handler.
 	HasReconciler bool
-	// HasExecution means that the orchestrator has an execution for the task, which starts each run and retains each
-	// payload. Without an execution, a dead letter must itself record which claim and run it belongs to.
+	// HasExecution means that the task has an execution, so the orchestrator starts each run and retains each payload.
+	// Without an execution, a dead letter must itself record which claim and run it belongs to.
 	HasExecution bool
 	Expires      bool // a task that has not started expires with its message's time to live
 }

@@ -17,7 +17,7 @@ import (
 type ResolveRequest struct {
 	Run   int
 	Step  string // empty: the step at which the run failed
-	All   bool   // the operator states that Step and all later steps were applied
+	All   bool   // the failed step and all later steps were applied; Step must be empty
 	Ref   string
 	Value jsontext.Value // the step's result; may be nil
 	Force bool           // accept Value even if it sets none of the fields that the handler expects
@@ -174,7 +174,7 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
-	next.Waiting = nil // removes the record that an operator discarded the message, if any
+	next.Waiting = nil // if an operator had discarded the task, Waiting recorded that; see Claim.Discarded
 	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
@@ -192,19 +192,19 @@ func (c *Claim) supply(step string, r message.StepResult, now time.Time) {
 func completeByOperator(current Claim, r Result, now time.Time, owner string, p Policy) Claim {
 	next := current
 	if step, pending := next.PendingStep(); pending && next.Workflow != nil {
-		next.supply(step.Name, message.StepResult{}, now) // r is stored as the task's result, not as the step's
+		next.supply(step.Name, message.StepResult{}, now) // the step's result is empty, because r is the task's result
 	}
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
-	// The stored field cleanFence is Fence minus Unrecorded. Fence was raised above, so raise Unrecorded too, to
-	// leave cleanFence unchanged.
+	// Unrecorded counts back from the newest attempt: it is stored as cleanFence, which is Fence minus Unrecorded.
+	// Fence was raised above, so raise Unrecorded too, and it still reaches back to the same attempt.
 	next.Pending.Unrecorded++
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }
 
-// AwaitsRun returns the newest resolve if no worker has started the next run since. Otherwise it returns nil.
+// AwaitsRun returns the newest resolve if it still waits for a worker to start the next run, and otherwise nil.
 func (c *Claim) AwaitsRun() *journal.Resolution {
 	if n := len(c.Resolutions); n > 0 && c.Status == StatusFailed && c.Resolutions[n-1].Run == c.Run {
 		return &c.Resolutions[n-1]
@@ -212,8 +212,8 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 	return nil
 }
 
-// failedStep returns the step at which the run failed, like Journal.FailedStep. It also handles a claim that does
-// not list its handler's steps, if the claim shows that the run failed at a non-idempotent call.
+// failedStep returns the step at which the run failed. Unlike Journal.FailedStep, it also works for a claim that does
+// not list its handler's steps, provided that the claim shows a failure at a non-idempotent call.
 func (c *Claim) failedStep() (step journal.PlannedStep, known bool) {
 	switch step, known = c.FailedStep(); {
 	case known:

@@ -24,8 +24,8 @@ const MaxValue = 64 << 10
 // MaxStepValue is the largest step result, in bytes, that is stored for later steps to read.
 const MaxStepValue = 16 << 10
 
-// MaxValuePerStep returns the average number of result bytes that a claim can store for each of a handler's
-// declared steps. In a workflow, the results of all steps share one size limit.
+// MaxValuePerStep returns how many result bytes a claim can store for each of a handler's declared steps. For a
+// workflow this is an average, because the results of all its steps share one size limit.
 func MaxValuePerStep(h *handler.Handler) int {
 	if h.Workflow == nil {
 		return MaxValue

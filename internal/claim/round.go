@@ -8,8 +8,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Continue ends a workflow's round and starts the next (claim/C28). No step or wait may be pending. It restarts
-// the task's lifetime. It also starts a new history of attempts, because the new round reuses the steps' names.
+// Continue ends a workflow's round and starts the next (claim/C28). No step or wait may be pending. Continue moves
+// NotAfter so that the new round has a full task lifetime. It also starts a new history of attempts, because the new
+// round reuses the steps' names.
 func (c *Claim) Continue(payload string, now time.Time) {
 	if ignored := c.Ignored(); len(ignored) > 0 { // warn now, because NextRound removes the record of these signals
 		c.Warning = fmt.Sprintf("signal %q was accepted but not consumed in round %d: its value does not decode into the type that the workflow expects", ignored[len(ignored)-1], c.Round())

@@ -72,7 +72,7 @@ func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) {
 		t.Error("a consumed signal was stored again")
 	}
 	var early claim.Claim
-	// The signal "new" must be copied, although it is as old as the consumed signals.
+	// Both signals have the same timestamp. The first was already consumed, so only "new" must be copied.
 	early.Signals = []journal.Signal{signal("skip", 400), {ID: "new", At: requested}}
 	if next, _ := claim.CopySignals(c, &early, policy); len(next.Signals) != len(c.Signals)+1 || next.FindSignal("new") == nil {
 		t.Errorf("after a consumed and a new signal were copied from another id: %v", next.Signals)
@@ -104,8 +104,8 @@ func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) {
 	}
 }
 
-// A resolve that repeats the result reference of an earlier round may be a duplicate request. It resolves a
-// different step of a later round only if the request names that step (claim/C15).
+// Step "charge" was resolved with the reference ch_1, and step "ship" fails in the next round. Another resolve with
+// ch_1 may be a duplicate request, so it resolves "ship" only if it names that step (claim/C15).
 func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) {
 	c := heldWorkflow()
 	c.Record(journal.Entry{Name: "charge", Ref: "ch_1"})

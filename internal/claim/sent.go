@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Sent lists the newest call of each step that was or may have been called under its current idempotency key. It
+// Sent lists, for each step, the newest call that was or may have been made with the step's current idempotency key. It
 // omits calls that the claim does not record, such as those of a 0.3.0 worker (C25).
 func (c *Claim) Sent() (all []wire.StepSent) {
 	if c.Workflow != nil {
@@ -32,8 +32,8 @@ func (c *Claim) PendingSent() wire.StepSent {
 		return wire.StepSent{}
 	}
 	recorded, declared := c.newestCall(step.Name, c.KeyRun), step.Route.With(c.Key(c.ID, step.Name))
-	// The recorded call may be outdated: after an operator has asserted that it was not applied, a changed handler may
-	// have sent another key.
+	// The call in the history may not be the newest. An operator may have asserted that it was not applied, and a
+	// changed handler may then have called with another key. The step's declaration describes that newer call.
 	outdated := recorded == (wire.Sent{}) || declared.KeyIn != "" && declared.Key != recorded.Key
 	if outdated && (c.InDoubt() || c.Pending.Accepted != nil) {
 		return wire.StepSent{Step: step.Name, Sent: declared, Unconfirmed: c.Pending.Accepted == nil}

@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// If no call was recorded, a step's key is shown only if the key's format was stored before the call (claim/C25).
+// Operators are shown each step's idempotency key. If no call was recorded, the key must be derived. It is then shown
+// only if its format, such as bare or quoted, was stored before the call (claim/C25).
 func TestSent_WithoutARecordedCall(t *testing.T) {
 	route := handler.Route{Sent: wire.Sent{KeyIn: "Key", Downstream: "api"}, Form: handler.Bare}
 	sent := func(step, key string, unconfirmed bool) wire.StepSent {

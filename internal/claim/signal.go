@@ -11,9 +11,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxSignals and maxSignalBytes are hard limits that keep a claim small enough to store. AcceptsSignal enforces
-// lower limits for new signals. A claim can exceed those, because release 0.3.0 did not count the signals that
-// were still in the outbox when it accepted another.
+// maxSignals and maxSignalBytes are hard limits that keep a claim small enough to store. They are higher than the
+// limits that AcceptsSignal enforces, because release 0.3.0 could accept too many signals: its check did not count the
+// signals that were still in the outbox.
 const (
 	maxSignals     = 4 * journal.MaxSignals
 	maxSignalBytes = 2 * journal.MaxValues
@@ -118,8 +118,8 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	if current != nil {
 		next = *current
 	} else {
-		// The fence stays 0, because no worker has held the claim. The TTL allows for a scheduled task, which
-		// may start long after the signal.
+		// The fence stays 0, because no worker has held the claim. If the task is scheduled for later, the TTL is
+		// extended by the time until it is due, so that the signal does not expire first.
 		next = Claim{
 			ID: e.ID, Status: StatusInProgress, Released: true, Run: e.Run, TaskType: e.TaskType, Fingerprint: e.Fingerprint, Origin: e.Origin,
 			TTL: p.ttl() + seconds(max(e.NotAfter.Sub(e.Now)-message.TaskLifetime, 0)), Version: 1,
@@ -141,14 +141,14 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	return next, true
 }
 
-// EarlyRetention is how long a signal is retained if it arrives before its task's message. It exceeds a
-// workflow's longest sleep, because the task may already be sleeping under a different claim id, derived with
-// earlier worker settings. Its next message then arrives only when the sleep ends (C30).
+// EarlyRetention is how long a signal is retained if it arrives before its task's message. The task may in fact be
+// sleeping under a former claim id, and a worker then fetches the signal only when the sleep ends (claim/C30). So the
+// retention exceeds a workflow's longest sleep.
 const EarlyRetention = journal.MaxDuration + message.TaskLifetime
 
-// AwaitsMessage reports whether the claim is only a placeholder for signals, because no worker has received the
-// task's message from the existing queue yet (C29). Like a missing claim, it proves nothing about the task. c
-// may be nil.
+// AwaitsMessage reports whether the claim is only a placeholder for signals, because no worker has received the task's
+// message from the existing queue yet (claim/C29). Like a missing claim, a placeholder does not show whether the task
+// has ever run. c may be nil.
 func (c *Claim) AwaitsMessage() bool {
 	return c != nil && c.Origin != nil && c.Fingerprint == "" && c.Fence == 0 && len(c.Signals) > 0
 }
@@ -157,8 +157,8 @@ func (c *Claim) AwaitsMessage() bool {
 // wait's timeout message may be scheduled days ahead, so a wake-up message must be sent.
 func (c *Claim) NeedsWakeUp() bool { return c.AwaitsSignal() && c.Signalled() }
 
-// AwaitsSignal reports whether the workflow has released its claim in order to wait for a signal. Discarding the
-// task replaces the waiting reason with WaitDiscarded, but does not end the wait.
+// AwaitsSignal reports whether the workflow has released its claim in order to wait for a signal. That stays true after
+// an operator discards the task's message, although the waiting reason then changes to WaitDiscarded.
 func (c *Claim) AwaitsSignal() bool {
 	waiting, w := c.WaitingFor(), c.Workflow
 	return waiting != nil && (waiting.Reason == WaitSignal || waiting.Reason == WaitDiscarded && w != nil && w.Wait.Awaited() != nil)

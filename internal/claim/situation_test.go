@@ -48,7 +48,7 @@ type situation struct {
 	unknown     bool // the stored failure records an unknown effect
 }
 
-// stepRelation compares the non-idempotent step of the claim with that of the handler.
+// stepRelation specifies whether the stored claim and the handler name the same step as the non-idempotent one.
 type stepRelation int
 
 const (
@@ -65,7 +65,7 @@ func (k stepRelation) declared() string { return [...]string{"", "letter", "mail
 type age int
 
 const (
-	atMarginEnd age = iota // exactly lease plus margin: not expired yet
+	atMarginEnd age = iota // exactly the lease plus ChallengerMargin: no takeover is allowed yet
 	pastMargin
 )
 
@@ -193,7 +193,7 @@ func everySituation(yield func(situation) bool) {
 	}
 }
 
-// nothing returns the situation with the fields that describe a stored claim cleared.
+// nothing returns s for a task that has no claim. It resets the fields that describe the stored claim.
 func (s situation) nothing() situation {
 	return situation{run: s.run, declaredKey: s.declaredKey, notAfter: s.notAfter, asserted: s.asserted, notBefore: present, window: future, starts: 7, step: s.step}
 }

@@ -20,8 +20,8 @@ func (l *Lease) Stage(change func(*Claim)) {
 	// l.staged retains even the changes that are already saved, because a read from a lagging replica may lack them.
 	l.staged = append(l.staged, stagedChange{l.current().Workflow.Changes + 1, change})
 	if !l.current().Pending.CallStarted {
-		// No non-idempotent call is pending, so Lease.Release is allowed again. Its write would include any staged
-		// result.
+		// No non-idempotent call is pending, so Lease.Release is allowed again. The call's result may be only in memory
+		// so far, but Release saves it in the same write.
 		l.calling = false
 	}
 }

@@ -87,7 +87,7 @@ func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) {
 			if n == 1 {
 				return acquired, nil
 			}
-			if n == 2 { // after the first, stale read, the holder's copy lacks the entries a and b
+			if n == 2 { // add an entry while the lease has the stale claim from read 1, which lacks a and b
 				stageEntry(lease, "d")
 			}
 			return s, err

@@ -8,7 +8,7 @@ import (
 // ETag identifies one version of a claim. Only a Store creates one.
 type ETag string
 
-// Stored is a claim as one response returned it.
+// Stored is a claim as read from Cosmos DB, with its ETag and age.
 type Stored struct {
 	Claim Claim
 	ETag  ETag

@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// A holder's write is a change to the claim that it last wrote or read. After a conflict,
-// the same change is applied to the claim that was read back.
+// A holder applies one of the methods below to its own copy of the claim, and writes the result. After an ETag
+// conflict, it reads the stored claim and applies the same method to that.
 
 // StartCall records that a non-idempotent call is about to be made, unless the task
 // was cancelled.

@@ -6,13 +6,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// On an existing queue, a workflow has two messages after a signal: the scheduled message for the wait's
-// timeout, and the wake-up message that the signal sends. Both would become dead letters if the task failed. So
-// only one, called the carrier, continues the workflow, and the other is dropped.
+// On an existing queue, a workflow has two messages after a signal: the scheduled message for the wait's timeout, and
+// the wake-up message that the signal sends. Both would become dead letters if the task failed. So only one, called the
+// carrier, continues the workflow, and the other is dropped.
 //
-// The task queue uses Claim.Superseded for this, and relies on the reconciler to resend a message that was
-// dropped in error. An existing queue has no reconciler. So here a message is dropped only if no other delivery
-// of it can ever become the carrier (C27).
+// The task queue uses Claim.Superseded for this, and relies on the reconciler to resend a message that was dropped in
+// error. An existing queue has no reconciler. So here a dropped message must never become the carrier, even if another
+// worker is still handling a delivery of it. The workflow would be left without a message (claim/C27).
 
 // Carrier identifies the message that continues a workflow on an existing queue. Retries of that message count as
 // the same message.
@@ -30,8 +30,8 @@ func (r *Request) handedOver(c *Claim) bool {
 	// Do not drop a message with a different payload here: acquisition.otherPayload handles that conflict.
 	case !r.hasPayload(c.Fingerprint, c.Digits) && (!r.Resumes || !r.hasReplacedPayload(c)):
 		return false
-	// This is the producer's message, not a wake-up. If it was enqueued after a wake-up took over the workflow, the
-	// producer has resent it. A resend is not dropped, because the wake-up may be lost.
+	// This is the producer's message, not a wake-up. Drop it only if it was enqueued before a wake-up took over the
+	// workflow. A later message is a resend by the producer, which the workflow needs if the wake-up is lost.
 	case r.WakeUp == "":
 		return r.Schedule.QueuedAt.Before(c.Carrier.Since)
 	}

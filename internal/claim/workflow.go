@@ -7,8 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The worker that runs a workflow passes the changes below to Lease.Stage, and its next write of the claim stores
-// them. The result of one step and the start of the next therefore share a write (C16).
+// The methods below change a claim only in memory. A workflow's worker queues such changes with Lease.Stage, and its
+// next write of the claim stores them. The result of one step and the start of the next therefore share a write (C16).
 
 // BeginStep makes a step of a workflow the pending one.
 func (c *Claim) BeginStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration, now time.Time) {
@@ -39,7 +39,8 @@ func (c *Claim) Suspend(w journal.Timer, p Policy, now time.Time) {
 	c.TTL = max(c.TTL, p.ttl()+seconds(w.Until.Sub(now)))
 }
 
-// HasWaited reports whether the task is a workflow that has started a wait or a later round.
+// HasWaited reports whether the task is a workflow that has started a wait or a later round. Only those two events set
+// c.NotAfter.
 func (c *Claim) HasWaited() bool { return !c.NotAfter.IsZero() }
 
 // LastsUntil returns the time after which no worker runs the task. That is the given notAfter, from the task's
@@ -83,22 +84,22 @@ func (a *acquisition) carry(c *Claim) {
 	}
 }
 
-// Superseded reports whether a message can be dropped because another message continues the workflow (C18). An
-// example is the timeout message of a wait that a signal has ended. No message is dropped while a worker holds the
-// claim or the next attempt is due. That worker may have lost the lock on its own message, so the message that would
-// be dropped may be the only one left.
+// Superseded reports whether a message can be dropped because another message continues the workflow (C18). An example
+// is the timeout message of a wait that a signal has ended. No message is dropped while a worker holds the claim or the
+// next attempt is due. The worker that acquired the claim last may have lost its message's lock, so this message may be
+// the only one left to continue the workflow.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	w := c.Workflow
-	// signals is the claim's SignalCount when the message was sent. A claim with fewer was read from a lagging replica,
-	// so it cannot show that the message is superseded.
+	// The parameter "signals" is what SignalCount returned when the message was sent. If c has fewer signals, it was
+	// read from a lagging replica, and is too old to show that the message is superseded.
 	if w == nil || w.Carrier == "" || w.Carrier == originalID || c.SignalCount() < signals {
 		return false
 	}
 	return c.Status == StatusFailed && !w.Overtook || c.Released && now.Before(c.NotBefore)
 }
 
-// FunctionFailed reports whether the run has failed because the workflow function returned an error,
-// and left no step for a replay to call again.
+// FunctionFailed reports whether the run has failed because the workflow function returned an error. It returns false
+// if a step is still pending, because a replay could call that step again.
 func (c *Claim) FunctionFailed() bool {
 	_, pending := c.PendingStep()
 	return c.Workflow != nil && c.Failure != nil && !pending && (c.Failure.Reason == message.WorkflowFailed || c.Failure.Reason == message.DownstreamRejected)

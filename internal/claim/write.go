@@ -63,7 +63,7 @@ func (l *Lease) renew() {
 	defer l.endWrite()
 	remaining := l.Remaining()
 	if remaining <= 0 {
-		return // another worker may hold the claim
+		return // too late to renew: another worker may have taken over the claim
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, remaining)
 	defer cancel()
@@ -87,8 +87,8 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 	var mine []sentWrite
 	var last error
 	for round := 0; ; round++ {
-		// Only retries need this deadline. The first try has a shorter timeout of its own, and is usually the only
-		// try.
+		// Apply the deadline only from the first retry on. The first write has a shorter timeout of its own, and
+		// usually needs no retry.
 		if round == 1 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithDeadline(ctx, deadline)

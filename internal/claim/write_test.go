@@ -151,7 +151,8 @@ func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) {
 					}
 					current := next.current(w.stored().Claim)
 					if first.says == "record that the call starts" && next.says == "renew" {
-						current = w.stored().Claim.Pending.CallStarted // a renewal does not clear callStarted
+						// The first write set callStarted, and the renewal must not have cleared it.
+						current = w.stored().Claim.Pending.CallStarted
 					}
 					if c := w.stored().Claim; !current || c.Nonce != lease.Claim().Nonce || c.Fence != 1 {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())

@@ -31,7 +31,7 @@ type letters struct {
 	all, dryRun   bool
 	reason        string
 
-	matchedOverdue bool // a discard has found an overdue claim instead of a dead letter
+	matchedOverdue bool // a discard matched an overdue claim, so do not warn that no dead letter matches
 }
 
 // idFlag is the ID of a dead letter, or its sequence number.

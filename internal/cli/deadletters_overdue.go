@@ -53,7 +53,7 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return held
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
-	case failed: // a replay may still be pending: the peek misses a message that a worker has postponed
+	case failed: // the queue looks empty, but a replay that a worker has postponed does not show in Bus.Oldest
 		return status + ": if you have replayed or resolved it, taskctl types shows any pause or outage that holds it back; otherwise, to recreate its dead letter, " + resend
 	case !r.Overdue.IsZero() && (backlog.IsZero() || backlog.After(r.Overdue)):
 		return status + ", and its message is overdue: " + resend

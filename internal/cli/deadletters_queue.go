@@ -130,7 +130,8 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
 	}
 	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
-		// With --key, as with a key argument, --new-key may be meant for the failed task or for its correction.
+		// --key may match both a failed task and a message with another payload for that task. Reject that case, as for
+		// a key argument, because it is unclear which of the two --new-key should run.
 		if f := b.filter; o.NewKey && !b.alias && len(a.IDs) == 0 && f.Key != "" && cmp.Or(f.Verdict, f.Reason, f.Cause) == "" {
 			if err := op.CheckOnePayload(c.Context(), a.Selection); err != nil {
 				return deadletter.Progress{}, err
@@ -174,8 +175,8 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				result, r.Why = "rejected", flagNames.Replace(r.Err.Error())
 				rejected++
 			case !l.dryRun:
-				// The verdict "inert" means that a replay will probably fail again, so warn about it. A repair needs
-				// no such warning. It is recognised by pick.One, which no other action sets.
+				// The verdict "inert" means that a replay will probably fail again, so warn about it. Do not warn about
+				// a repair, which is the only action that sets pick.One.
 				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One {
 					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
 				}
@@ -230,7 +231,7 @@ func viewOf(m deadletter.Message) messageView {
 
 type messageStream struct {
 	stream[messageView]
-	released    bool // the command is one of "taskctl standalone", whose output must not change
+	released    bool // set for the "taskctl standalone" commands, whose released output must not change
 	partitioned bool // the warning about a partitioned entity has been printed
 	rest        struct {
 		Overdue []overdueView `json:"overdue,omitempty"`

@@ -210,9 +210,8 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	a, request := l.app, client.BulkRequest{Filter: client.Filter(l.filter), Reason: l.reason, DryRun: l.dryRun, From: l.from.Sequence}
 	for _, id := range ids {
 		if request.Filter.Sequences = append(request.Filter.Sequences, id.Sequence); id.Check != "" {
-			// The ID of a dead letter is its sequence number, optionally with a check value. Send the field IDs only if
-			// there is a check value. An orchestrator of an earlier release accepts only sequence numbers, and never issues
-			// check values.
+			// id.Check is the optional suffix of an ID such as "17-4f2a". Send Filter.IDs only if an ID has that
+			// suffix. An orchestrator of an earlier release accepts only sequence numbers, and never issues such IDs.
 			request.Filter.IDs = l.sequences
 		}
 	}
@@ -249,8 +248,8 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	return nil
 }
 
-// bulkError adds an exit code and advice to the error of a bulk action. A conflict can only mean that the sequence
-// number in a dead letter's ID now belongs to another message.
+// bulkError adds an exit code and advice to the error of a bulk action. Here api.NotPossible (409 Conflict) can only
+// mean that the sequence number in a dead letter's ID now belongs to another message.
 func (a *app) bulkError(err error) error {
 	err = a.apiError(err)
 	if kind, _ := rejectionKind(err); kind == api.NotPossible {

@@ -73,7 +73,9 @@ func (d *deployment) addEntitiesOf(ctx context.Context, manager *servicebus.Mana
 	if w.Topic == "" {
 		source, err = manager.Queue(ctx, w.Queue)
 	} else if source, err = manager.Subscription(ctx, w.Topic, w.Subscription); errors.Is(err, message.ErrRefused) {
-		_ = d.addRead(w.Topic, err) // the deployment templates grant access to the subscription, but not to its topic
+		// Subscription reads the topic too, but the deployment templates grant access only to the subscription. Record
+		// the denied read as a finding, and try again without the topic.
+		_ = d.addRead(w.Topic, err)
 		source, err = manager.SubscriptionAlone(ctx, w.Topic, w.Subscription)
 	}
 	if err := d.addExisting(w.Entity(), source, err); err != nil {
@@ -116,7 +118,8 @@ func (d *deployment) addExisting(name string, e servicebus.Entity, readErr error
 			d.findings = append(d.findings, finding{name, state, setting + "; as a result, " + otherwise, remedy})
 		}
 	}
-	// A task must reach -max-attempts before its message reaches MaxDeliveryCount (constraints/H10).
+	// A task must reach -max-attempts before its message reaches MaxDeliveryCount. constraints/H10 asks for two
+	// deliveries to spare.
 	deliveries := constraints.Defaults().Worker.MaxAttempts.Value + 2
 	check(!e.Forwards, stateBroken, "ForwardTo is "+onOff(e.Forwards), "Service Bus allows no receiver", "receive from the destination, or clear ForwardTo")
 	check(!e.DisabledForReceive, stateBroken, "Status ReceiveDisabled is "+onOff(e.DisabledForReceive), "no worker can receive from it", "set Status to Active")

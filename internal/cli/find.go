@@ -37,7 +37,7 @@ type foundRecord struct {
 	Type       string           `json:"type,omitzero"`
 	Claim      *claim.Claim     `json:"claim,omitzero"`
 	AgeSeconds int64            `json:"ageSeconds,omitzero"`   // the time since the claim's last write
-	Overdue    time.Time        `json:"overdueSince,omitzero"` // when its message was due
+	Overdue    time.Time        `json:"overdueSince,omitzero"` // if the claim is overdue, when its message was due
 	Container  string           `json:"container,omitzero"`
 	Entity     string           `json:"entity,omitzero"`
 	Receipt    *receipt.Receipt `json:"receipt,omitzero"`
@@ -274,7 +274,7 @@ func (r foundRecord) outcome() []string {
 	case c.Unstarted() && waiting.Reason == claim.WaitRetrying:
 		text += "; retrying, unless its message has expired" + detail(waiting.Description)
 	case waiting != nil:
-		// Derive the reason for waiting instead of printing the stored one, because a workflow's wait may have ended.
+		// The reason stored in the claim is outdated if the workflow's wait has ended, so compute the current reason.
 		cause := api.SituationOfClaim(r.stored(), api.Source{Now: r.readAt}).Waiting
 		text += "; " + cause.Reason + detail(cause.Description)
 	}

@@ -59,7 +59,8 @@ func TestNoDeadLetter_AdvisesAResendOnlyIfTheMessageIsGone(t *testing.T) {
 
 	s.Hub.Jump(20 * time.Minute)
 	s.expectOnly(t, resolve+"late", command.ExitFailed, "and its message is overdue: "+resend)
-	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed") // no worker receives the replayed message
+	// No worker receives the replayed message, so the second replay finds the task still FAILED.
+	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed")
 	s.expectOnly(t, replay+"rejected --new-key", command.ExitFailed, "its task is FAILED in run 1 until a worker starts its replay, which may be queued", resend)
 }
 

@@ -63,7 +63,7 @@ lines. The variables and secret files that it names must exist. No request is se
 
 // sampleTask is the task for which "taskctl handlers render" and "taskctl handlers verify" build requests.
 type sampleTask struct {
-	id, step, earlier string // the values of the command's flags
+	id, step, earlier string // the execution id, and the values of --step and --steps
 
 	requests []yamlhandler.Request
 	task     handler.Call
@@ -176,8 +176,8 @@ origin, the poll goes there, without the call's headers and credentials.`,
 	return c
 }
 
-// lackingResults returns the earlier steps whose results r's condition reads, but which the user has not
-// supplied. The map decided has the steps for which it is already known whether they run or are skipped.
+// lackingResults returns the earlier steps whose results r's condition reads, but which the user has not supplied. The
+// argument "decided" holds the steps that are already known to run or to be skipped.
 func lackingResults(r yamlhandler.Request, supplied map[string]message.StepResult, decided map[string]yamlhandler.Rendered) (steps []string) {
 	for _, read := range r.ConditionReads() {
 		result, given := supplied[read.Step]

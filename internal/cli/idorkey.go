@@ -38,7 +38,9 @@ func byIDOrKey[T any](ctx context.Context, a *app, text string, request func(id 
 	case several, errors.Is(keyErr, client.ErrUnavailable), errors.Is(keyErr, errNoSuchKey) && !errors.Is(err, client.ErrNotFound):
 		return response, keyErr
 	}
-	return response, err // return the error for the id, also if the orchestrator is too old to search by key
+	// The search by key found nothing or failed, perhaps because the orchestrator is too old to support it. Return the
+	// error from trying the text as an id.
+	return response, err
 }
 
 var errNoSuchKey = errors.New("no execution has the key")

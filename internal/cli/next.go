@@ -144,7 +144,8 @@ func (t namedTask) next() (lines []string) {
 		offer(o.Replay && failsAgain, "only if the worker has changed", "dead-letters replay")
 	case api.NextNothing, api.NextUnblock:
 	}
-	if o.Compensation.Unverified && next != api.NextJudge { // this advice is shown even after a discard
+	// A compensation has used a step result that an operator supplied. Show the advice on that even after a discard.
+	if o.Compensation.Unverified && next != api.NextJudge {
 		lines = append(lines, flagNames.Replace(o.Why))
 	}
 	switch {

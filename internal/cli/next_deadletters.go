@@ -44,8 +44,9 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	defer func() { _ = bus.Close(ctx) }() // an error is harmless, because the client has only peeked
 	op.Consumer, op.Bus, op.Claims, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), a.StoreLimit
 
-	// Search only for conflicts first. A search without that filter may have to scan every claim, to identify the
-	// messages that Service Bus has dead-lettered.
+	// First search only for dead letters that reused the task's key with another payload. A search for all of the
+	// task's dead letters costs more: it may scan every claim, to identify the messages that Service Bus itself
+	// dead-lettered.
 	held := adviceIfHeld(ctx, db, op.Source, c)
 	found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{Reason: message.IdempotencyKeyReused})
 	if err == nil && (found.count > 0 || held != "") {

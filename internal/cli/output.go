@@ -101,8 +101,8 @@ func formatTime(at time.Time) string {
 	return at.UTC().Format("2006-01-02 15:04:05.000Z")
 }
 
-// progress is a status line on standard error. If standard error is not a terminal, there is no status line, and the
-// method bar prints an ordinary line from time to time instead.
+// progress is a status line on standard error. If standard error is not a terminal, there is no status line, and
+// progress.bar prints an ordinary line from time to time instead.
 type progress struct {
 	to      io.Writer
 	enabled bool

@@ -233,7 +233,8 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		return notReplayed{notEligible, why}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
-	case advice.Verdict == deadletter.Inert && !advice.Compensation.Missing: // a replay would do nothing
+	// Inert means that a replay would do nothing, unless a step lacked a compensation that may have been added since.
+	case advice.Verdict == deadletter.Inert && !advice.Compensation.Missing:
 		return notReplayed{notEligible, advice.Why}
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:
 		row.Detail = expectRejection
@@ -294,9 +295,9 @@ func (b *replayBatch) safeRows(ctx context.Context, skip func(client.DeadLetter)
 	}
 }
 
-// replayAll replays every dead letter whose verdict is safe. It first counts them and, unless --through is set,
-// makes the last one the end of the range. A task that fails again meanwhile is therefore not replayed a second
-// time.
+// replayAll replays every dead letter whose verdict is safe. It first counts them and, unless --through is set, ends
+// the range at the last dead letter that it saw. If a replayed task fails again meanwhile, its new dead letter is
+// beyond that range, and is not replayed.
 func (b *replayBatch) replayAll(ctx context.Context) error {
 	r := b.app.newReplayReport()
 	var first []*replayRow

@@ -52,7 +52,7 @@ type replayReport struct {
 	total    int
 	results  map[string]int // counts by result
 	invalid  int            // how many replayed executions had failed with InvalidPayload
-	rejected replayRow      // has notFound or unknownOutcome set if any rejected row has that field set
+	rejected replayRow      // combines the flags notFound and unknownOutcome of all rejected rows, to choose the advice
 }
 
 func (a *app) newReplayReport() *replayReport {
@@ -162,7 +162,8 @@ func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	switch {
 	case b.all:
 		return b.commandLine([]string{"--all", "--from", strconv.FormatInt(row.Sequence, 10), "--through", strconv.FormatInt(r.Through, 10)}, nil)
-	case len(b.sequences) > 0: // repeating this row is safe: its dead letter can replay only the run that it names
+	case len(b.sequences) > 0:
+		// Repeating this row is safe. Its dead letter belongs to one failed run, and cannot replay a later run.
 		return b.commandLine([]string{"--sequence", strings.Join(b.sequences[r.rows.count:], ",")}, nil)
 	}
 	ids := append([]string{row.ExecutionID}, b.named[min(r.rows.count+1, len(b.named)):]...)

@@ -130,16 +130,16 @@ func (a *app) prepare(c *cobra.Command, _ []string) error {
 	return a.connect(http.Header{})
 }
 
-// apiCommands lists the commands that call the orchestrator's API. Those that have no flags to select a source
-// (see target) act only on the orchestrator's task queue.
+// apiCommands lists the commands that call the orchestrator's API. Some also have flags to select an existing queue or
+// subscription (see the type target). The others act only on the orchestrator's task queue.
 var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pause", "resolve", "resume", "signal", "submit", "timeline", "types", "watch"}
 
-// checkQueue rejects a --queue that the command would ignore. ONEEFFECT_TASKCTL_QUEUE only causes a warning,
-// because it may be set to the orchestrator's own queue for other commands.
+// checkQueue rejects a --queue that the command would ignore. An ignored ONEEFFECT_TASKCTL_QUEUE causes at most a
+// warning, because the user may have set that variable to give other commands the name of the task queue.
 func (a *app) checkQueue(c, top *cobra.Command) error {
 	const fix = "omit --queue; for an existing queue, use taskctl find, get, list or dead-letters"
 	switch {
-	// The commands that have a --topic flag can work on an existing queue, so they do not ignore --queue.
+	// Accept --queue if the command also has a --topic flag. Such a command can work on an existing queue.
 	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")):
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which covers every worker of the database", c.CommandPath()), "omit --queue; without an orchestrator, set --cosmos-endpoint")

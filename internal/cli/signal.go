@@ -70,8 +70,8 @@ func signalValue(c *cobra.Command, args []string) (jsontext.Value, error) {
 	return readJSON(args[2], c.InOrStdin())
 }
 
-// signalTask signals a task of an existing queue. A key without a claim is either mistyped, or belongs to a
-// message that has not arrived yet. It is accepted only if early (--early) is set.
+// signalTask signals a task of an existing queue. If the business key has no claim, either the key is mistyped or the
+// task's message has not arrived yet. The signal is then accepted only with --early.
 func (t *target) signalTask(ctx context.Context, to standalone.Address, request standalone.SignalRequest, early bool) error {
 	var found claim.Claim
 	findErr := t.withClaim(ctx, to.Key, to.MessageType, false, func(s claim.Stored) error {
@@ -113,9 +113,9 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 	return t.app.printSignal("claim", r)
 }
 
-// sharedAddress decides whether a signal is sent to a message type and key, which it returns with true, or directly to
-// one claim that the operator has selected. The parameter "found" is the claim that the command line matches, or the
-// zero Claim.
+// sharedAddress decides where a signal goes. If it returns true, the signal goes to the returned message type and key.
+// Otherwise it goes directly to the claim that the operator has selected. The parameter "found" is the claim that the
+// command line matches, or the zero Claim.
 //
 // Even if a claim was found, workers with -type-from may need the signal to be sent by type and key. Tasks that started
 // without that flag may have the same type and key, and one of them may have the signal already (claim/C31).
@@ -125,7 +125,9 @@ func sharedAddress(setup registry.Setup, to standalone.Address, found *claim.Cla
 		return to, true
 	case found.ID == to.Key, setup.TypeFrom == "", found.Origin == nil:
 		return to, false
-	case setup.TypeFrom == standalone.NoType: // --message-type can only name the type of a task from before the flag
+	// With -type-from=none, messages have no type. An operator who passes --message-type therefore means a task that
+	// started before that setting, so signal its claim directly.
+	case setup.TypeFrom == standalone.NoType:
 		return to, to.MessageType == ""
 	}
 	to.MessageType = cmp.Or(to.MessageType, found.Origin.Type)

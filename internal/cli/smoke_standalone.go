@@ -39,9 +39,9 @@ func (s *standaloneSmoke) add(c *cobra.Command) {
 	c.Flags().StringVar(&s.message.Session, "session", "", "SessionId of --message")
 }
 
-// smokeWorkers returns the existing queues that taskctl smoke should test, or nil if it should test the
-// orchestrator. Testing the orchestrator needs no access to Cosmos DB. If no flag selects what to test, the
-// contents of the database decide, as for taskctl doctor.
+// smokeWorkers returns the existing queues that taskctl smoke should test, or nil if it should test the orchestrator.
+// If no flag selects what to test, the contents of the database decide, as for taskctl doctor. Without a Cosmos DB
+// endpoint the default is the orchestrator, whose test needs no access to the database.
 func (a *app) smokeWorkers(c *cobra.Command, s standaloneSmoke) ([]sourceWorkers, error) {
 	changed := c.Flags().Changed
 	s.forced = s.forced || slices.ContainsFunc([]string{"queue", "topic", "subscription", "message", "subject", "message-id", "session"}, changed)

@@ -68,9 +68,9 @@ func (a *app) standaloneWorkers(ctx context.Context, flags sourceFlags) (all []s
 	return all, nil
 }
 
-// onlyExistingQueues reports whether all workers read existing queues, although the database has the
-// orchestrator's containers. Workers of earlier releases do not register, so it also checks that the task queue
-// does not exist.
+// onlyExistingQueues reports whether all workers read existing queues. That is possible even if the database has the
+// orchestrator's containers. The registrations alone cannot prove it, because workers of earlier releases do not
+// register. So it also checks that the task queue does not exist.
 func (a *app) onlyExistingQueues(ctx context.Context, fleet registry.Fleet) bool {
 	setups := fleet.Setups()
 	if !slices.ContainsFunc(setups, func(s registry.Setup) bool { return s.Service != registry.ServiceProjector }) ||

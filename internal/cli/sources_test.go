@@ -80,7 +80,8 @@ func TestDoctor_UnregisteredQueueBesideTheTaskQueue(t *testing.T) {
 	const existing, asTaskQueue = "no worker is registered", "use a task queue with RequiresDuplicateDetection on"
 	s.expect(t, "doctor --queue orders", command.ExitOK, existing, "of 2 entities and containers, 0 broken")
 
-	// In the following cases, the queue may be the task queue under another name, so doctor checks it as a task queue.
+	// In the following cases, the queue's properties, taskctl's settings or a worker's registration suggest a task
+	// queue with a custom name. So doctor checks the queue as a task queue.
 	s.expectOnly(t, "doctor --queue renamed", command.ExitOK, "task-events", existing)
 	s.expectOnly(t, "doctor --queue short", command.ExitFailed, "lists the constraints"+orStandalone, existing)
 	s.expectOnly(t, "doctor --queue orders --events-topic other", command.ExitFailed, asTaskQueue, existing)

@@ -21,8 +21,8 @@ type stream[T any] struct {
 	field  string
 	header []string
 
-	// key, if set, returns an item's key. The table then shows keys in place of the ids in its second column: see
-	// keysFirst.
+	// key, if set, returns an item's key. The table then starts with a KEY column, and the ids move from the second
+	// column to the last. See keyFirst.
 	key  func(T) string
 	keys []string
 
@@ -63,7 +63,8 @@ func (s *stream[T]) flush() {
 		s.err = cmp.Or(s.err, err)
 		return
 	}
-	if !s.started && s.key != nil { // the first rows to be printed decide whether there is a KEY column
+	// Add a KEY column to the header, unless the whole list is shorter than one block and no row has a key.
+	if !s.started && s.key != nil {
 		if len(s.rows) < streamBlock && cmp.Or(s.keys...) == "" {
 			s.key, s.keys = nil, nil
 		} else {

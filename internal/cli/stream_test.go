@@ -19,7 +19,7 @@ import (
 )
 
 func TestDeadLetters_FollowEveryPage(t *testing.T) {
-	const letters = heldRows + 150 // every tenth dead letter has the verdict "inert"
+	const letters = heldRows + 150 // more dead letters than replayAll keeps in memory
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.URL.Path != "/v1/dead-letters" {

@@ -36,7 +36,7 @@ type upload struct {
 	report   *fileReport
 
 	keyOwners map[string]keyOwner // the executions that checkLists has read, by id
-	unchecked bool                // a dry run could not check whether a list was submitted before
+	unchecked bool                // in a dry run, checkLists could not check a row against earlier submissions
 
 	read, size int64 // the bytes read so far, and the file's size (0 for a pipe)
 
@@ -176,8 +176,8 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 			u.batch[kept], u.rows[kept], busy = s, row, r.Problem
 			kept++
 		case r.Problem != nil && errors.Is(r.Problem, client.ErrKeyReused) && row.PayloadLF != nil:
-			// An earlier release may have submitted this row with LF in place of CRLF, so try that payload. The key is already
-			// in use, so the second try cannot create an execution.
+			// The key was used with another payload. An earlier release may have submitted this row with LF in place of
+			// CRLF, so submit that form instead. This cannot create a second execution, because the key is in use.
 			s.Payload, row.PayloadLF = row.PayloadLF, nil
 			u.batch[kept], u.rows[kept] = s, row
 			kept++

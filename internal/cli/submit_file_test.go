@@ -199,7 +199,8 @@ func TestSubmit_DoesNotJoinAListWhoseElementsRan(t *testing.T) {
 		{data + " --type=other", command.ExitOK, "1 created"},
 		{value + " --accept-lines=1 --idempotency-key=v2", command.ExitOK, "1 created"},
 		{value + " --key-column=n --idempotency-key=v2", command.ExitOK, "already submitted as one task"},
-		// Once the list was submitted both as one task and as its elements, neither way creates another task.
+		// The list was submitted as one task above, and is now submitted as its elements too. After that, submitting it
+		// in either form creates no task.
 		{submit(list) + " --idempotency-key=v2", command.ExitOK, "2 created"},
 		{value + " --idempotency-key=v2", command.ExitOK, "0 created, 1 existing"},
 		{value + " --accept-lines=1 --idempotency-key=v2", command.ExitOK, "0 created, 1 existing"},

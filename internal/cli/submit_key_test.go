@@ -67,13 +67,14 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 			submitLines(t, server.URL, fmt.Sprintf("0 created, %d existing, 0 rejected", len(forms)), forms...)
 		}
 
-		// These lines get the same keys as earlier lines, but the API sees different payloads, so it rejects them.
+		// These lines repeat earlier ones, with a large number in exponent form and with "ü" as two code points.
+		// taskctl derives the same keys as before. But the API sees different payloads, so it rejects the lines.
 		submitLines(t, server.URL, "0 created, 0 existing, 1 rejected", `{"type":"job","payload":{"n":9.007199254740993e15}}`)
 
 		submitLines(t, server.URL, "0 created, 0 existing, 1 rejected", `{"type":"job","payload":{"city":"Zu\u0308rich/😀","n":100}}`)
 		submitLines(t, server.URL, "0 created, 3 existing, 1 rejected|line 4:", strings.Repeat(`{"type":"job"}`+"\r", 2)+"\n\ufeff"+`{"type":"job"}`, "x")
 
-		// A line's idempotency key must always equal the key that release 0.2.0 derived from the line's canonical JSON.
+		// If release 0.2.0 submitted a line in canonical JSON, any other spelling of that line must get the same key.
 		underTextKey(`{"type":"job","payload":{"a":0.5,"b":"é"}}`)
 		submitLines(t, server.URL, "0 created, 1 existing", `{"payload":{"b":"\u00e9","a":5e-1},"type":"job"}`)
 

@@ -100,10 +100,9 @@ func (u *upload) checkLists(ctx context.Context, rows []taskfile.Row) error {
 	return err
 }
 
-// isElement reports whether the execution with the given id is an earlier submission of a list element. The
-// execution's key equals a field of the element, but that may be chance, as with a quantity of 1. So the
-// execution must also have the element's type. Unless the field is --key-column, it must have the element's
-// payload too.
+// isElement reports whether the execution with the given id is an earlier submission of a list element. The execution
+// was found because its key equals a field of the element. That may be chance: the key "1" also equals a quantity of 1.
+// So the task types must match too. If the field is not --key-column, so must the payloads.
 //
 // A caller without the role "read" cannot compare type and payload. The equal key then counts only if the field
 // is --key-column, or the list is a page of an API's response.
@@ -158,9 +157,10 @@ func (u *upload) submitted(ctx context.Context, rows []taskfile.Row) (ids []stri
 	return ids, err
 }
 
-// lookUp sets ids[i] if the caller already has an execution under the key of rows[i]. It creates nothing, and
-// needs only the role "submit". It sends batch items without a type, with the row's keys as previousKeys. The API
-// rejects each item, but still returns an id: that of the existing execution, if a previous key has one.
+// lookUp sets ids[i] if the API caller already has an execution under the key of rows[i]. It needs only the role
+// "submit", because it submits a batch that is invalid on purpose: no item has a type, so nothing is created. Each item
+// lists a row's keys as previousKeys. If one of them has an execution, the API's rejection has that execution's id.
+// Otherwise it has the same id as the rejection of the first item, which lists no keys.
 func (u *upload) lookUp(ctx context.Context, rows []taskfile.Row, ids []string) error {
 	batch := slices.Repeat([]client.Submission{{IdempotencyKey: rand.Text()}}, 1+len(rows))
 	for i, row := range rows {

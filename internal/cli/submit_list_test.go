@@ -60,9 +60,9 @@ func (r listRun) advised(output string, keying []string) (next []listRun) {
 	return next
 }
 
-// No sequence of submissions may run an element of a list twice. Each random sequence starts with a submission
-// that taskctl 0.3.0 could have made: whole objects, or an array of their elements. Within a sequence, elements
-// always get their keys in the same way, because any task would run again under another key.
+// No sequence of submissions may run an element of a list twice. Each random sequence starts with a submission that
+// taskctl 0.3.0 could have made: whole objects, or an array of their elements. A sequence keys its elements either
+// always by --key-column or always by value. Mixing the two would give an element two keys, and so run it twice.
 func TestSubmit_RunsNoElementOfAListTwice(t *testing.T) {
 	t.Parallel()
 	o, env := startOrchestrator(t)
@@ -145,8 +145,9 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 		// The quantity 1 equals another task's key only by chance.
 		{submit(`{"lines":[{"sku":"a","quantity":1}]}`) + " --idempotency-key=p", command.ExitOK, "1 created"},
 	})
-	// A caller without the role "read" cannot compare a list element with the existing task that has its key. The equal
-	// key is then enough to reject page, which looks like an API's response, but not order.
+	// A caller without the role "read" cannot compare a list element with the existing task that has its key. An equal
+	// key alone then rejects the submission "page", whose file looks like a page of an API's response. The submission
+	// "order" is accepted.
 	o, _ := startOrchestrator(t)
 	runCases(t, serveWithRole(t, o, api.Submit), []commandCase{
 		{submit(list) + " --key-column=n", command.ExitOK, "2 created"},

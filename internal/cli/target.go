@@ -84,7 +84,7 @@ func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command 
 func (t *target) existing(ctx context.Context) (bool, error) {
 	switch {
 	case t.alias:
-		t.source.Queue = t.app.Queue // not validated here, because --consumer alone is enough to read a claim
+		t.source.Queue = t.app.Queue // may be empty, because --consumer alone is enough to read a claim
 		return true, nil
 	case !t.changed("queue") && !t.changed("topic") && !t.changed("subscription"):
 		return false, nil
@@ -115,7 +115,7 @@ func onlyOn(c *cobra.Command, kind string, flags ...string) error {
 	return nil
 }
 
-// registrations returns the registered workers, or none if the database cannot be read soon.
+// registrations returns the registered workers, or none if the database cannot be read within registrationTimeout.
 func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
 	// The user has set the orchestrator's URL, but no Cosmos DB endpoint. The default endpoint is local, so its
 	// database would belong to another deployment.
@@ -133,8 +133,9 @@ func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
 	return fleet
 }
 
-// nameSources adds advice to err if the orchestrator did not respond: the flags that select each existing queue with
-// a registered worker. It does not try those queues itself, because the same key may identify another task there.
+// nameSources adds advice to err if the orchestrator did not respond. The advice lists the flags that select each
+// existing queue with a registered worker. taskctl does not fall back to those queues by itself, because the operator's
+// key may identify a different task there.
 func (a *app) nameSources(ctx context.Context, err error) error {
 	e, ok := errors.AsType[*command.Error](err)
 	if !ok || !errors.Is(err, errNoOrchestrator) {

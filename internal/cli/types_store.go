@@ -82,7 +82,8 @@ func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.Tas
 
 func registeredTypes(ctx context.Context, db *cosmos.Database) (names []string, _ error) {
 	fleet, err := db.Fleet(ctx)
-	for _, r := range fleet.Everywhere().Registrations { // a pause applies to the whole database
+	// Include the workers of every Service Bus namespace, because a pause applies to the whole database.
+	for _, r := range fleet.Everywhere().Registrations {
 		names = append(names, r.Types...)
 	}
 	return names, err

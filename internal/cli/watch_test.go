@@ -240,7 +240,7 @@ func TestWatch_ReplacesExpiredAndSilentStreams(t *testing.T) {
 				return false
 			}
 			w.Header().Set("Content-Type", "text/event-stream")
-			_ = http.NewResponseController(w).Flush() // like a proxy that buffers the body
+			_ = http.NewResponseController(w).Flush() // send only the headers, like a proxy that buffers the body
 			<-r.Context().Done()
 			return true
 		})
@@ -328,8 +328,8 @@ func (p *binaries) watchOverAProxy(t *testing.T) {
 	}
 }
 
-// firstEventReader signals when the proxy has forwarded the first event. The next Read proves
-// that, because the proxy writes what it has read before it reads again.
+// firstEventReader closes its channel once the proxy has forwarded the first event. It waits for the Read after the one
+// that returned the event, because the proxy writes what it has read before it reads again.
 type firstEventReader struct {
 	io.ReadCloser
 	forwarded chan struct{}

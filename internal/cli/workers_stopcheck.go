@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// longestLease is how far back the search for leased claims goes. The default lease is at most five minutes.
+	// longestLease is the longest lease that a worker is assumed to have, so the search for leased claims goes back
+	// this far. The default lease is at most five minutes.
 	longestLease = time.Hour
 	// leaseMargin is how long after its expiry a lease is still treated as held, to allow for clock differences.
 	// It equals the default of the worker's -challenger-margin.
@@ -27,7 +28,7 @@ const (
 type stopCheck struct {
 	db           *cosmos.Database
 	source       string        // the queue or subscription; empty for all
-	storeTimeout time.Duration // the Cosmos DB timeout that is assumed for a worker that does not register
+	storeTimeout time.Duration // how long a Cosmos DB write of an unregistered worker is assumed to stay in flight
 
 	since   time.Time // claims that were last written before this time have no valid lease
 	quietAt time.Time // after this time, no write of an unregistered worker can still be applied
@@ -56,9 +57,9 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	if len(active) > 0 {
 		return active, nil
 	}
-	// Workers of earlier releases do not register. If such a worker may exist, wait until its last write can no
-	// longer be applied. It certainly exists if a lease remains after all registered workers have stopped. It may also
-	// exist if the database is below format version 3, or has no registrations.
+	// Workers of earlier releases do not register. If such a worker may exist, wait until its last write can no longer
+	// be applied. A lease that remains after all registered workers have stopped proves that there is such a worker.
+	// There may also be one if the database is below format version 3, or has no registrations.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
 		// Add a second, because fleet.Now comes from the clock of Cosmos DB, which has only whole seconds.
 		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second)

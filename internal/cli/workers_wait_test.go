@@ -28,7 +28,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// slowShip takes 40 seconds for a call, and retries an order that is "busy" after an hour.
+// slowShip is a handler whose calls take 40 seconds. The call for the order "busy" fails at once, and is retried an
+// hour later.
 type slowShip struct{}
 
 func (slowShip) Declaration() message.Declaration {

@@ -71,7 +71,7 @@ func (u Unchecked) String() string {
 	return fmt.Sprintf("%s: %s (unknown: %s)", u.ID, u.Formula, strings.Join(u.Missing, ", "))
 }
 
-// Log logs the IDs of the unchecked constraints, and their unknown values at debug level.
+// Log logs the IDs of the constraints that could not be checked. At debug level, it also logs which values are missing.
 func Log(ctx context.Context, log *slog.Logger, unchecked []Unchecked) {
 	var ids []string
 	for _, u := range unchecked {

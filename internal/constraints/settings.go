@@ -27,8 +27,8 @@ func Constant[T any](name string, value T) Setting[T] {
 	return Setting[T]{Name: name, Value: value, constant: true}
 }
 
-// Settings holds the known configuration values of one deployment. infra/check passes them as JSON, so renaming a
-// field would break it.
+// Settings holds the known configuration values of one deployment. Do not rename a field: infra/check supplies these
+// values as JSON, by field name.
 type Settings struct {
 	Tasks        Entity // the task queue
 	Events       Entity // the topic task-events and its subscription

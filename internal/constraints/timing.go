@@ -77,8 +77,9 @@ func (t Timing) Derive(handlers []Handler) Timing {
 // the message. A lock duration below ShortLock is treated as ShortLock. If the lock duration is MaxLock, a few seconds
 // do not matter, and the lease equals it.
 //
-// Other durations that the operator has set may need a longer lease. The lease then grows, up to the lock
-// duration, to satisfy the advisory constraints. If even that is too short to be renewed, the lease is MaxLock.
+// Other durations that the operator has set may need a longer lease. The lease then grows, up to the lock duration,
+// until it survives one failed or slow renewal (constraints H4 and H5). If a lease of the lock duration would expire
+// before its first renewal (H6), the lease is MaxLock.
 func (t Timing) defaultLease() time.Duration {
 	lock := max(t.Lock.Truncate(time.Second), ShortLock)
 	if lock >= MaxLock {

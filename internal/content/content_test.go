@@ -200,8 +200,8 @@ func TestFromAMQP_EveryType(t *testing.T) {
 	}
 }
 
-// FuzzBody checks that if a body is valid JSON when decoded by its byte order mark or charset, no other decoding
-// is chosen. The ids and fingerprints of stored claims depend on that.
+// FuzzBody checks that Body.Text, which decodes by byte order mark or charset, takes precedence over every other
+// decoding if its result is valid JSON. The ids and fingerprints of stored claims depend on that.
 func FuzzBody(f *testing.F) {
 	for _, s := range samples {
 		f.Add(s.data, s.contentType, false)

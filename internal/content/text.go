@@ -23,8 +23,8 @@ type Body struct {
 	IsText      bool // Data is UTF-8 already, whatever charset ContentType names
 }
 
-// Text returns the body as UTF-8, decoded by its byte order mark or else by its charset.
-// It returns bytes that it cannot decode unchanged.
+// Text converts the body to UTF-8. It takes the encoding from the byte order mark, or else from the charset in
+// ContentType. If it cannot decode the body, it returns the body unchanged.
 func (b Body) Text() []byte {
 	if text := message.UTF8(b.Data); b.IsText || !strings.Contains(b.ContentType, ";") || !bytes.Equal(text, b.Data) {
 		return text

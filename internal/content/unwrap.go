@@ -7,8 +7,8 @@ import (
 	"io"
 )
 
-// MaxSize limits a body that is decompressed or converted from an AMQP value, in bytes. It is the Premium tier's
-// default message size, so a small message cannot expand to more memory than an uncompressed one could use.
+// MaxSize limits a body that is decompressed or converted from an AMQP value, in bytes. It equals the Premium tier's
+// default limit on message size. An expanded body thus uses no more memory than the largest uncompressed message.
 const MaxSize = 1 << 20
 
 // maxWrappers limits the layers that Unwrap removes. Three allow for gzip both inside and outside a DataContract

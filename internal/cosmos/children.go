@@ -15,14 +15,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// To join a child execution is to record its result for its parent. Cosmos DB charges a patch for the whole
-// document, so joining n children into one document costs n². Only the first execution.GroupSize children are
-// therefore joined into the parent's document. Each further group of children has a small document with one
-// write-once slot per child. If a replay changes a child's state later, that state is written to the parent and
-// takes precedence.
+// To join a child execution is to record its result for its parent. Cosmos DB charges for a patch by the size of the
+// whole document, so joining n children into one document costs n². Only the first execution.GroupSize children are
+// therefore joined into the parent's document. Each further group of children has a small document with one write-once
+// entry per child. If a replay changes a child's state later, that state is written to the parent and takes precedence.
 //
-// A join that fills the last empty slot of its group then reads all groups, with the session token of its own write. So
-// the join that completes the last unfinished group sees the results in every group.
+// When a join completes its group, it reads all groups to learn whether every child has finished. It reads with the
+// session token of its own write, so the join that completes the last group sees every result.
 
 const (
 	childGroupPrefix = "~parts:"
@@ -78,7 +77,9 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 		if full {
 			return r.run(ctx, r.readMain, r.readChildGroups)
 		}
-		if !errors.Is(err, message.ErrNotFound) { // In database format 1, a parent has no separate child group documents, so patch the parent itself below.
+		// If the group document does not exist, continue below and patch the parent itself. In database format 1, a
+		// parent has no group documents.
+		if !errors.Is(err, message.ErrNotFound) {
 			return execution.Stored{}, err
 		}
 	}

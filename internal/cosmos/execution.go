@@ -190,9 +190,9 @@ func guardedPatch(change execution.Change, unchanged execution.ETag) conditional
 	return p
 }
 
-// patchFor converts a change to patch operations, of which Cosmos DB allows ten. The
-// previous status and run are a condition in addition to the ETag: an ETag from an event
-// may match although the execution is not in the state that the caller assumes.
+// patchFor converts a change to patch operations. Cosmos DB allows at most ten in one patch. The patch applies only if
+// the execution has the status and run that the caller expects. The ETag alone is not enough: an ETag from an event may
+// match although the execution is in another state.
 func patchFor(change execution.Change) (p conditionalPatch) {
 	switch change.From {
 	case execution.Running, execution.Completed, execution.Failed, execution.Cancelled:

@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// Extend updates an execution whose workflow waits for a long time: it sets the notAfter, or the time until which the
-// reconciler skips the execution, or both. If notAfter changes, the same transactional batch also extends the TTL of
-// the execution's extra documents, such as a separately stored payload.
+// Extend updates an execution whose workflow waits for a long time. It stores each non-zero time of x: NotAfter, and
+// IdleUntil, before which the reconciler skips the execution. If NotAfter is set, the same transactional batch also
+// extends the TTL of the execution's extra documents, such as a separately stored payload.
 func (s *ExecutionStore) Extend(ctx context.Context, id string, x execution.Extension, unchanged execution.ETag) error {
 	name := "extend execution " + id
 	var p, retention patchBuilder
@@ -49,8 +49,8 @@ func (s *ExecutionStore) Extend(ctx context.Context, id string, x execution.Exte
 	return err
 }
 
-// EndIdleTime resets idleUntil, so that the reconciler checks the execution again. The patch needs no condition,
-// because an extra check is harmless.
+// EndIdleTime clears idleUntil, the time before which the reconciler skips the execution. The patch needs no condition,
+// because at worst it makes the reconciler check the execution needlessly.
 func (s *ExecutionStore) EndIdleTime(ctx context.Context, id string) error {
 	var p azcosmos.PatchOperations
 	p.AppendSet("/idleUntil", 0)

@@ -95,10 +95,11 @@ func (d *Database) rediscover(age time.Duration) {
 
 var errRetired = errors.New("the Cosmos DB client was closed or replaced")
 
-// direct is the pipeline policy for requests that bypass Database.do: the requests of a projection's outbox, and the
-// SDK's refresh of partition key ranges. The SDK gives that refresh no deadline, and repeats it after every 429. All
-// SDK clients of an account wait for the same refresh, so it must stop once the account has moved to another region.
-// direct therefore applies Options.Timeout, and rejects the requests of a client that was closed or replaced.
+// direct is the pipeline policy for requests that bypass Database.do: those of a projection's outbox, and the SDK's
+// refresh of partition key ranges. It applies Options.Timeout, and rejects the requests of a closed or replaced client.
+//
+// Without it, a refresh could keep running against the old region after a failover: the SDK gives it no deadline, and
+// repeats it after every 429. That would block all SDK clients of the account, because they wait for the same refresh.
 type direct struct {
 	d *Database
 	c *connection

@@ -62,8 +62,9 @@ func (f Finder) Claim(ctx context.Context, id string) (claim.Stored, error) {
 	return f.d.Claims().Record(id).Read(ctx)
 }
 
-// Receipts returns up to limit receipts that have any of the keys, grouped by the entity that their event changed.
-// The caller does not know the entity, so Receipts queries every partition by id, which is always indexed.
+// Receipts returns up to limit receipts that have any of the keys, grouped by the entity that their event changed. The
+// entity is the partition key, and the caller does not know it. So Receipts queries all partitions. It filters on the
+// document id, which Cosmos DB always indexes.
 func (f Finder) Receipts(ctx context.Context, container string, keys []string, limit int) (map[string][]receipt.Receipt, error) {
 	properties, err := f.d.readContainer(ctx, container)
 	if err != nil || properties == nil {

@@ -33,9 +33,10 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached format version. refresh is true if that is below wanted and was not read recently.
-// refresh stays true while another caller's read is in progress: the cached version may be hours old, and using it
-// would postpone a task to wait for an upgrade that has already happened.
+// get returns the cached format version. refresh is true if that is below the wanted version and was not read recently.
+//
+// Another caller's unfinished read does not count as a recent read. Until it ends, the cached version may be hours old,
+// and could make a task wait for an upgrade that has already happened.
 func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,7 +44,7 @@ func (c *formatCache) get(wanted int) (version int, refresh bool) {
 }
 
 // raise caches the database format version that was just read, unless the cached version is higher. After a failed
-// read, the caller passes 0.
+// read, raise(0) keeps the cached version, and delays the next read by FormatRefresh.
 func (c *formatCache) raise(version int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,8 +52,8 @@ func (c *formatCache) raise(version int) int {
 	return c.version
 }
 
-// Format returns the database format version. It makes no request if the cached version is at least the wanted
-// one. A lower version is read again after FormatRefresh. Once Format has succeeded, it never fails again.
+// Format returns the database format version. It makes no request if the cached version is at least the wanted one. A
+// lower version is read again after FormatRefresh. If that read fails, Format returns the cached version and no error.
 //
 // A database without a version gets one: the latest if it is empty, otherwise 1.
 func (d *Database) Format(ctx context.Context, wanted int) (int, error) {
@@ -74,7 +75,7 @@ func (d *Database) KnownFormat() int {
 }
 
 // EnsureFormat records a database format version if none is stored. A service must call it before writing anything
-// else, because the latest version is recorded only if the database is still empty.
+// else: an empty database gets the latest version, but one that already has items gets version 1.
 func (d *Database) EnsureFormat(ctx context.Context) error {
 	// A cached version 1 does not prove that a version is stored: initFormat assumes 1 if the process lacks the roles
 	// to record one. Requesting version 2 makes Format check the database again in that case.
@@ -82,8 +83,8 @@ func (d *Database) EnsureFormat(ctx context.Context) error {
 	return err
 }
 
-// RequireFormat returns message.ErrUpgradeRequired, prefixed with the feature, if the
-// database is below the required version. It reads the version again before it rejects.
+// RequireFormat returns message.ErrUpgradeRequired if the database is below the required version. The error names the
+// feature. If the cached version is too low, RequireFormat first reads the version again.
 func (d *Database) RequireFormat(ctx context.Context, required int, feature string) error {
 	if cached, _ := d.format.get(required); cached >= required {
 		return nil
@@ -120,7 +121,8 @@ func (d *Database) loadFormat(ctx context.Context) (int, error) {
 	if err == nil && version == 0 {
 		version, err = d.initFormat(ctx)
 	}
-	// ErrUnknown would suggest that the caller's own write may have been applied, but that write has not started.
+	// Report an unknown outcome as ErrTransient. Callers may check the format before their own write, and ErrUnknown
+	// would wrongly suggest that their write may have been applied.
 	if errors.Is(err, message.ErrUnknown) {
 		err = fmt.Errorf("%w: %s", message.ErrTransient, err.Error())
 	}

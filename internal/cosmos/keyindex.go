@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// keyEntryMargin is added to the retention of an entry of the key index (see claim.KeyEntry), so that frequent
-// deliveries rewrite the entry only once a day.
+// keyEntryMargin makes an entry of the key index (see claim.KeyEntry) last a day longer than requested. Further
+// deliveries within that day find that the entry still lasts long enough, and do not rewrite it.
 const keyEntryMargin = 24 * time.Hour
 
 type storedKeyEntry struct {

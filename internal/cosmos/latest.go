@@ -22,8 +22,9 @@ func latestToken(ctx context.Context) *string {
 	return optional(token)
 }
 
-// probesPerPartition limits the arbitrary partition keys that probePartitions tries, per physical partition. With
-// 56, the chance of missing a partition that has a quarter of the average size is under one in a million.
+// probesPerPartition limits probePartitions, which tries made-up partition keys until it has hit every physical
+// partition. With 56 keys per partition, the chance of missing one that has a quarter of the average size is under one
+// in a million.
 const probesPerPartition = 56
 
 // maxSplits limits how often Latest starts again because the partitions have changed.

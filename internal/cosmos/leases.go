@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// queryHeld selects the claims that workers hold. With the indexes that Table lists, Cosmos DB loads only
-// unfinished claims for it. Without them, it uses the index of _ts and loads every claim written since @oldest.
+// queryHeld selects the claims that workers hold. If the container has the indexes that the function Table specifies,
+// the query loads only unfinished claims. Otherwise it uses the _ts index and loads every claim written since @oldest.
 const queryHeld = "SELECT * FROM c WHERE c._ts >= @oldest AND c.status = @status AND c.released = false"
 
 // Held returns the claims that were written since a time, and that a worker has neither released

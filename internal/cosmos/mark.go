@@ -22,8 +22,8 @@ func (s *ExecutionStore) CreateMarked(ctx context.Context, e execution.Execution
 
 // Marks lists the executions that are marked as unsent, and whose last write has an age in [least, most].
 func (s *ExecutionStore) Marks(ctx context.Context, least, most time.Duration, after execution.Cursor) ([]execution.Mark, execution.Cursor, error) {
-	// Keep the account's write region up to date even while the change feed is not being read. When reading
-	// resumes, the feed's reader must be able to detect a failover (cosmos/K10).
+	// The relay calls Marks regularly, even while nothing reads the change feed. So refresh the account's write region
+	// here. When the feed is read again, its reader needs the region to detect a failover (cosmos/K10).
 	s.d.rediscover(refreshAfter)
 	return listOlderThan[execution.Mark](ctx, s.d, "list unsent executions", queryMarks, after, least, unchangedParameters(execution.Running, least, most))
 }

@@ -26,7 +26,7 @@ type conditionalPatch struct {
 	ifMatch *azcore.ETag // if set, the document must also have this ETag
 
 	item  string                             // the ID of the document to patch; empty for the execution itself
-	form  form                               // the kind of request, for withFallback; optional, and ignored if batch is set
+	form  form                               // optional: a feature of this request that Cosmos DB may not support (see withFallback); ignored if batch is set
 	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
 	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }
@@ -123,7 +123,8 @@ func (r *executionRead) sendPatch(ctx context.Context, o operation, p conditiona
 			return err
 		}
 		if len(response.Value) == 0 {
-			return errors.New("the response has no document") // the caller must read it back, as after a lost response
+			// As after a lost response, the caller must read the document to learn the result.
+			return errors.New("the response has no document")
 		}
 		return p.read(response)
 	})

@@ -27,11 +27,12 @@ const (
 // executionDocument is an execution as it is stored.
 type executionDocument struct {
 	execution.Execution
-	Numbers []string `json:"payloadNumbers,omitzero"` // the original text of each inline payload's numbers
+	Numbers []string `json:"payloadNumbers,omitzero"` // for each payload in this document, the original text of its numbers, which Cosmos DB may rewrite
 	TTL     int64    `json:"ttl,omitzero"`            // TTL is set if the execution must be retained longer, because it is scheduled or its workflow waits.
 
-	// Extended is set once the reconciler has stored an execution.Extension, even an empty one. The reconciler
-	// skips the execution until IdleUntil, which is in Unix seconds so that a query can compare it.
+	// If a workflow waits for a long time, the reconciler stores an execution.Extension. That sets Extended, even if
+	// the Extension changes nothing else. The reconciler then skips the execution until IdleUntil, which is in Unix
+	// seconds so that a query can compare it.
 	Extended  bool  `json:"extended,omitzero"`
 	IdleUntil int64 `json:"idleUntil,omitzero"`
 

@@ -80,9 +80,10 @@ func readItem(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos
 	return response, err
 }
 
-// inSession runs a read with the session token of ctx's operation. If the read fails, the token is replaced by
-// one from the primary replica (K9). Any failure counts, because Cosmos DB can take longer than the operation's
-// timeout to reject a token. The failed response's own token is ignored: it may be that of a lagging replica.
+// inSession runs a read with the session token of ctx's operation. If the read fails, the token is replaced by one from
+// the primary replica (K9). That is done after any failure, because a bad token can also show up as a timeout: Cosmos
+// DB can take longer than the operation's timeout to reject it. The failed response's own token is ignored, because it
+// may come from a lagging replica.
 func inSession(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string, read func(token *string) error) error {
 	o, _ := ctx.Value(operationKey{}).(*operation)
 	for token, suspect := strings.CutPrefix(o.session, suspectMark); ; suspect = true {

@@ -124,7 +124,8 @@ func TestSession_ReplacesRejectedToken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachSession(t, func(t *testing.T, w *world, open func(*cosmos.Database, string) session) {
-				for i := range 8 { // these writes raise the token's LSN above any that the recreated container will have
+				// Raise the token's LSN above any that the recreated container will have, so that it rejects the token.
+				for i := range 8 {
 					w.Must(open(w.db, fmt.Sprint("earlier-", i)).write())
 				}
 				mine := open(w.db, "key")

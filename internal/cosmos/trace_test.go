@@ -48,7 +48,9 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	request.End()
 
 	ended := spans.Ended()
-	if len(ended) != 3 { // single HTTP attempts and the read of the account document get no spans
+	// An operation gets one span, with none for its individual HTTP requests. The SDK's read of the account document
+	// gets no span either.
+	if len(ended) != 3 {
 		t.Fatalf("%d spans, want two operations and their parent: %v", len(ended), ended)
 	}
 	statuses := []string{"201", "409"}

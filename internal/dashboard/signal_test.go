@@ -81,8 +81,8 @@ func TestSignalForm_SendsTheExampleOnlyIfConfirmed(t *testing.T) {
 	})
 }
 
-// On a queue with sessions, the worker holds the claim while the workflow waits, so the claim records no reason for
-// waiting. The page must still ask for the signal.
+// On a queue with sessions, a worker keeps its lease while the workflow waits. The claim is not released, so it records
+// no reason for waiting. The page must still prompt the operator to send the signal.
 func TestTask_AsksForTheSignalOfAWaitInPlace(t *testing.T) {
 	withDashboard(t, func(_ *testing.T, d *testDashboard) {
 		d.CreatePrint("a")

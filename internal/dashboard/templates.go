@@ -28,7 +28,7 @@ var confirmations = map[string]string{
 	"discard":         "Dead letter discarded.",
 }
 
-// parsedTemplates are shared, because a crash test starts hundreds of servers in one process.
+// parsedTemplates parses the templates once for all servers, because a crash test starts hundreds in one process.
 var parsedTemplates = sync.OnceValues(func() (*template.Template, error) {
 	return template.New("").Funcs(templateFuncs).ParseFS(templateFiles, "templates/*.html")
 })

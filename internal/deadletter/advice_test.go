@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// If the downstream has rejected a call but the task's effect is unknown, the replay advice must have a NotBefore time.
-// Only then do the dashboard and taskctl let the operator assert that nothing was applied.
+// If the downstream has rejected a call but the task's effect is unknown, the replay advice must set NotBefore, the
+// earliest time for a replay with an assertion. Without NotBefore, the dashboard and taskctl do not let the operator
+// assert that nothing was applied.
 func TestAdvice_OffersAnAssertionForARejectionInDoubt(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 400e6, time.UTC)
 	roundedUp := time.Date(2026, 3, 1, 12, 1, 1, 0, time.UTC)

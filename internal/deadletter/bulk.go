@@ -76,8 +76,8 @@ type Bulk[T any] struct {
 	Report func(Result[T], Progress) error
 
 	// Ref identifies an item's dead letter. Leave it nil if applying an item also removes the dead letter. Otherwise
-	// Remove is called for the items that are Done: whenever RemovalDue returns true for their number, and when the
-	// action finishes or stops.
+	// Bulk collects the dead letters of the items that are Done, and passes them to Remove in batches. A batch ends
+	// when RemovalDue returns true for its size, or when the action finishes or stops.
 	Ref        func(T) delivery.Ref
 	Remove     func([]delivery.Ref) (left []delivery.Ref, err error)
 	RemovalDue func(done int) bool

@@ -63,9 +63,9 @@ func (f Filter) MatchesKey(key string) bool {
 // MatchesVerdict reports whether the filter accepts the verdict v.
 func (f Filter) MatchesVerdict(v Verdict) bool { return f.Verdict == "" || f.Verdict == v }
 
-// Replays reports whether a bulk replay includes dead letters with verdict v. It includes only those that cannot
-// repeat an effect (O6). By selecting HandlerChanged explicitly, the operator states that the previous handler
-// is deployed again.
+// Replays reports whether a bulk replay includes dead letters with verdict v. It includes only those that cannot repeat
+// an effect (deadletter/O6). The verdict HandlerChanged qualifies only if the filter selects by ID, sequence number,
+// reason or verdict. That counts as the operator's statement that the previous handler is deployed again.
 func (f Filter) Replays(v Verdict) bool { return v == Safe || v == HandlerChanged && f.explicit() }
 
 // Discards reports whether a bulk discard includes a dead letter with verdict v. needsCheck means that the task may

@@ -52,7 +52,9 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	if stored != nil {
 		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
 		if written := now.Add(-stored.Age); written.Before(m.since) {
-			m.since = written // the message is a late duplicate, so measure its age from the claim's last write
+			// The message was enqueued after the claim's last write, so it is a duplicate of an older task. Measure the
+			// task's age from that write instead.
+			m.since = written
 		}
 		m.noteAbandoned(now)
 		m.noteUnstarted(now)
@@ -133,8 +135,8 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 	})
 }
 
-// Type returns the claim's task type, or else the type that the worker stored on the message.
-// It is empty if neither is known.
+// Type returns the claim's task type. Without a claim, it returns the type that the worker stored on the message, or
+// else DerivedType. It is empty if none is known.
 func (m Message) Type() string {
 	if m.Claim != nil {
 		return m.Claim.TaskType

@@ -38,20 +38,21 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	out := m.Resubmission(o.Reason)
 	switch {
 	case m.OfAnotherRun() && m.needsOption():
-		// Request the run that has already failed. The worker then makes no call, and dead-letters the message
-		// again. The new dead letter belongs to the current run, so it accepts the operator's options.
+		// The replay needs o.Asserted or o.NewKey, which only a dead letter of the claim's current run accepts. To get
+		// such a dead letter, request that run. It has already failed, so the worker makes no call and dead-letters the
+		// message again.
 		setRun(out, m.Claim.Run, ReplayOptions{})
 	case m.failed():
 		setRun(out, m.Claim.Run+1, o)
-	// The claim has not failed, but request a new run anyway. If that run fails, this dead letter then belongs to an
-	// earlier run, so the operator's assertion cannot be reused for the new failure (see OfAnotherRun).
+	// The claim has not failed, but request a new run anyway, so that the assertion counts only once. If the new run
+	// fails, this dead letter belongs to an earlier run, and accepts no further assertion (see OfAnotherRun).
 	case o.Asserted && m.Claim != nil:
 		setRun(out, max(m.Run, m.Claim.Run)+1, ReplayOptions{})
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
 		if _, resumes := out.Properties[delivery.PropertyNotAfter]; resumes {
-			// The message continued a workflow whose claim is gone. Clear the property, so that the workflow starts
-			// again.
+			// This property marks a message that continues a workflow, but the workflow's claim is gone. Clear the
+			// property, so that the workflow starts from the beginning.
 			out.Properties[delivery.PropertyNotAfter] = ""
 		}
 		if out.Text(delivery.PropertyWakeUp) != "" {
@@ -60,7 +61,7 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	}
 	out.OriginalEnqueuedAt = m.since
 	if o.Asserted {
-		out.OriginalEnqueuedAt = time.Time{} // the message's age counts from the replay
+		out.OriginalEnqueuedAt = time.Time{} // the 21 days until notAfter start again with the replay
 		out.UnverifiedID = false
 	}
 	return out, nil
@@ -163,8 +164,8 @@ func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 		return next, err
 	case next.Status == claim.StatusFailed && next.AwaitsRun() == nil:
 		return next, fmt.Errorf("step %q is already resolved with this result, and a later run has failed: to resolve a later step, name it with --step", next.Repeats(r).Step)
-	// A workflow that starts again with Continue reuses its step names in each round. So the operator may mean the step
-	// of an earlier round.
+	// A workflow that calls Continue reuses its step names in each round. Reject a dead letter of another run, because
+	// the operator may mean an earlier round's step with the same name.
 	case m.Claim.Round() > 1 && m.OfAnotherRun():
 		return next, errors.New(m.anotherRunAdvice())
 	case r.Step == "" && !r.All && m.outdatedByResolve():
@@ -189,7 +190,8 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 		return nil, err
 	}
 	r.Run, r.Reason = m.Claim.Run, message.Line(r.Reason)
-	// An existing queue has no execution history, so store the operator's reason as the result.
+	// An existing queue has no execution whose history could record the operator's reason. So store the reason as the
+	// completed task's result, unless the operator has supplied a value.
 	if planned.Status == claim.StatusCompleted && r.WithoutNull().Value == nil {
 		if r.Value, err = json.Marshal(map[string]string{"resolved": r.Reason}); err != nil {
 			return nil, err
@@ -206,7 +208,8 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 	resolved := c.Repeats(r)
 	out := m.Resubmission(r.Reason)
 	setRun(out, resolved.Run+1, ReplayOptions{})
-	out.OriginalEnqueuedAt = resolved.At // count the age from the resolve, which renewed the claim's retention
+	// Count the 21 days until notAfter from the resolve. That is safe, because the resolve renewed the claim's TTL.
+	out.OriginalEnqueuedAt = resolved.At
 	return &out, nil
 }
 

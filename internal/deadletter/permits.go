@@ -9,7 +9,7 @@ import (
 // Permits lists what an operator may do with a dead letter. It does not cover discarding or repairing.
 type Permits struct {
 	Replay    bool // a replay is possible, perhaps only with Asserted or NewKey
-	Assertion bool // a replay accepts ReplayOptions.Asserted, and the option changes its result
+	Assertion bool // a call may have been applied, and a replay accepts ReplayOptions.Asserted
 	NewKey    bool
 	Resolve   bool
 }

@@ -36,8 +36,8 @@ func Pages(ctx context.Context, q Queue, from int64) iter.Seq2[[]delivery.Dead, 
 	}
 }
 
-// Extent describes the dead letters that matched when a bulk action started. A dead letter outside the extent
-// has failed since then, perhaps after that same action replayed it.
+// Extent describes the dead letters that matched when a bulk action started. The action skips newer dead letters,
+// because they may be messages that it has just replayed, and that have failed again.
 type Extent struct {
 	Count  int
 	Last   int64     // the highest sequence number
@@ -52,7 +52,7 @@ func (e *Extent) Add(d delivery.Dead) {
 	}
 }
 
-// Covers reports whether a dead letter is no newer than e's end, by both sequence number and enqueue time.
+// Covers reports whether a dead letter is within the extent, by both sequence number and enqueue time.
 func (e Extent) Covers(d delivery.Dead) bool {
 	return d.Sequence <= e.Last && !d.EnqueuedAt.After(e.Newest)
 }

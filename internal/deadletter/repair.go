@@ -24,9 +24,9 @@ const (
 		"discard it and, only if it is a different event, send it as a new message with an unused key"
 )
 
-// Repairable returns nil if an operator may replay the message with another body (claim/C20), and otherwise the reason
-// why not. If the message's key was first used with a different payload, a repair can also keep the message's body,
-// which then replaces that payload.
+// Repairable returns nil if an operator may repair the message, that is, replay it with another body (claim/C20).
+// Otherwise it returns why not. There is a second kind of repair, for a message whose key was first used with a
+// different payload: the message's unchanged body replaces that first payload.
 func (m Message) Repairable() error {
 	m = m.stopped()
 	switch c := m.Claim; {

@@ -148,8 +148,8 @@ func (r Record) replayVerdict() (Verdict, string) {
 	}
 	verdict, why := judgeClaim(c, r.Now, w)
 	switch {
-	// Keep the claim's verdict OutcomeUnknown, unless a replay has since started a run that the claim does not show
-	// yet.
+	// Return OutcomeUnknown with the advice from judgeClaim. This case does not apply if the claim is out of date,
+	// because a replay has started a run that the claim does not show yet.
 	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed):
 	case e.Uncertain():
 		return OutcomeUnknown, w.outcomeUnknown

@@ -69,7 +69,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 	}
 	b := Bulk[Task]{
 		DryRun: req.DryRun, Discard: discard, Plan: plan, Ref: func(t Task) delivery.Ref { return t.ref },
-		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) }, // RemoveAll logs why a removal failed
+		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) },
 	}
 	b.Report = func(r Result[Task], p Progress) error {
 		t := r.Item
@@ -82,7 +82,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 		case r.Outcome == Failed:
 			result.Detail = describe(r.Err)
 		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
-			result.Detail = t.Why // warns that a replay will fail again
+			result.Detail = t.Why // t.Why warns the operator that the replayed task will fail again
 		case t.Compensation.NeedsCheck():
 			result.Detail = t.Why
 		}
@@ -113,8 +113,8 @@ func Follow(request wire.BulkRequest, post func(wire.BulkRequest) (wire.BulkResp
 // countTime limits how long the first request of a bulk action spends counting the matching dead letters.
 const countTime = 20 * time.Second
 
-// continuation returns the follow-up request for the dead letters from sequence number next on. Its filter
-// excludes new dead letters, so a replayed task that fails again is not replayed twice. total is 0 unless req is
+// continuation returns the request for the remaining dead letters, which start at the sequence number "next". Its
+// filter excludes new dead letters, so a replayed task that fails again is not replayed twice. total is 0 unless req is
 // the first request.
 func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *wire.BulkRequest, total int, err error) {
 	filter, until := req.Filter, time.Now()
@@ -125,7 +125,8 @@ func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, sel
 			return nil, 0, scanErr
 		}
 		if complete {
-			// End just after the newest dead letter. Unlike time.Now, its enqueue time is by the clock of Service Bus.
+			// Set the filter's Until just after the newest dead letter's enqueue time. That is more exact than
+			// time.Now, because the local clock may differ from that of Service Bus.
 			total, until = selected+rest.Count, rest.Newest.Add(time.Millisecond)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 // can replace the payload (a repair) only in a FAILED claim. A repair therefore first marks the claim FAILED,
 // which also stops any retry that is still queued.
 
-// noteUnstarted records in m that a repair may mark the claim FAILED, if no worker holds the claim and nothing was
-// applied. If a retry is scheduled, the repair must wait until that retry is due. It need not wait if this dead letter
-// is the retry message itself, which has expired.
+// noteUnstarted sets m.unstarted, which lets a repair mark the claim FAILED. It does so only if no worker holds the
+// claim and nothing was applied. A repair normally has to wait until any scheduled retry is due. But if this dead
+// letter is the expired retry message itself, the retry is treated as due.
 func (m *Message) noteUnstarted(now time.Time) {
 	if !m.Claim.Unstarted() {
 		return

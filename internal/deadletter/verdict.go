@@ -38,8 +38,9 @@ func NeedsCheck(v Verdict) bool {
 	return v == OutcomeUnknown || v == HorizonExpired || v == HandlerChanged
 }
 
-// inDoubt reports whether a claim's last call may have succeeded. A replay can still be Safe, because the
-// downstream deduplicates the call. After a discard, however, the call's outcome would stay unknown.
+// inDoubt reports whether a claim's last call may have succeeded. The verdict can still be Safe, because the downstream
+// would deduplicate a replay. But a discard would leave the outcome unknown, so an operator must check the downstream
+// before discarding.
 func inDoubt(c *claim.Claim) bool { return c != nil && c.Effect() == journal.EffectUnknown }
 
 // wording holds the operator advice that depends on the kind of dead letter. Advice for a Task (sent by the
@@ -97,8 +98,9 @@ func CorrectionOf(c *claim.Claim) wire.Correction {
 }
 
 // rejectedInDoubt reports whether the downstream rejected a step after an earlier call of that step may have been
-// applied. A replay without options does not help. Another rejection would not show whether the earlier call was
-// applied, and the worker passes a rejection to the workflow function only if no call can have been applied.
+// applied. A replay without options does not help, because another rejection would not show whether the earlier call
+// was applied. A workflow function cannot handle the rejection either: the worker passes it one only if no call can
+// have been applied.
 func rejectedInDoubt(c *claim.Claim) bool {
 	return c != nil && c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.InDoubt()
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // FailedRun identifies the run in which a task failed, and is stored on the task's dead letter. If another tool
-// resubmits the message, FailedRun lets a worker reopen that run. It names the consumer, because a resubmit to a topic
-// also reaches the other subscriptions.
+// resubmits the message, a worker uses FailedRun to start the task's next run. A resubmit to a topic also reaches the
+// other subscriptions, so only a worker of the named Consumer does that.
 type FailedRun struct {
 	Claim    string
 	Run      int

@@ -20,9 +20,9 @@ func (m Metadata) Receipts() (refs []ReceiptRef) {
 	return refs
 }
 
-// Replaces reports whether the message's event is an edited version of one that a projection rejected. The argument
-// identifies the event as it is now, and original identifies it as it was first rejected. An event that was edited back
-// to its original content still counts as edited.
+// Replaces reports whether the message's event is an edited version of one that a projection rejected. The parameter
+// "event" identifies the event as it is now. The result "original" identifies it as it was first rejected. An event
+// that was edited back to its original content still counts as edited.
 func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) {
 	refs := m.Receipts()
 	// A message that is resubmitted to a topic also reaches other projections, so ignore another container's
@@ -33,8 +33,8 @@ func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) 
 	return refs[0], refs[0] != event || len(refs) > 1 || m.Text(PropertyRepair) != ""
 }
 
-// ReceiptsWith returns the value of PropertyReceipts for the dead letter of a rejected event. The value is a JSON
-// list: the receipt reference of the original event, if an operator has edited it, and then that of event.
+// ReceiptsWith returns the value of PropertyReceipts for the dead letter of a rejected event. The value is a JSON list
+// of receipt references: [event], or [original, event] if an operator has edited the event.
 func (m Metadata) ReceiptsWith(event ReceiptRef) string {
 	refs := []ReceiptRef{event}
 	if original, edited := m.Replaces(event); edited {

@@ -13,7 +13,7 @@ type Settlement struct {
 	Delay               time.Duration   // ScheduleRetry: the time from now until the retry
 	ConsecutiveFailures int             // ScheduleRetry: passed to the next delivery, for backoff
 	Hops                int             // ScheduleRetry: how many workers in a row lacked the handler; passed to the next delivery
-	NotAfter            time.Time       // for ScheduleRetry: no attempt starts after this time; later deliveries inherit it, if set
+	NotAfter            time.Time       // ScheduleRetry: if set, becomes Delivery.NotAfter of the later deliveries
 	Yield               bool            // ScheduleRetry: another worker can run the task now
 	Wake                <-chan struct{} // ScheduleRetry: if the message waits locked, closing this channel ends the wait
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
@@ -95,9 +95,10 @@ func InPlace(delay time.Duration) Settlement {
 	return s
 }
 
-// holdBackoff sets how long a subscription's message waits, locked, after a failed delivery. It makes the default ten
-// deliveries outlast a Cosmos DB outage of 45 minutes, while a short outage delays a message only by seconds. Max is
-// the longest that a receiver keeps a message locked: twice a five-minute lock.
+// holdBackoff sets how long a subscription's message waits, locked, after a failed delivery. The waits start at
+// seconds, so a short outage causes little delay. They then grow, so that a Cosmos DB outage of 45 minutes does not use
+// up the default MaxDeliveryCount of ten. Max is the longest that a receiver keeps a message locked: twice a
+// five-minute lock.
 var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
 
 // Hold returns the settlement that retries a subscription's message. count is the number of its failed deliveries. A
@@ -114,17 +115,18 @@ func Reject(reason, description string) Settlement {
 func LetExpire() Settlement { return Settlement{Action: Leave} }
 
 // Instead of keeping a message locked while it waits, a receiver can give it back with an AMQP release. Unlike an
-// abandon, a release raises the delivery count only if Service Bus rejects the release or the link has failed. A
-// receiver takes that risk only up to these delivery counts, out of the default MaxDeliveryCount of ten. lastRelease
-// applies to Releasable, and lastOffer to Offerable.
+// abandon, a release raises the delivery count only if Service Bus rejects the release or the link has failed. Because
+// that can happen, a receiver releases a message only while its delivery count is well below the default
+// MaxDeliveryCount of ten: at most lastRelease for Releasable, and lastOffer for Offerable. Sessions have no limit.
 const (
 	lastRelease = 7
 	lastOffer   = 3
 )
 
-// Releasable reports whether Settlement.Yield may release the message to another receiver instead of keeping it locked.
+// Releasable reports whether the receiver may give the message back to Service Bus for another receiver, as
+// Settlement.Yield requests. Otherwise the message stays locked while it waits.
 func (d Delivery) Releasable() bool { return d.InSession || d.Count <= lastRelease }
 
-// Offerable reports whether the message may be released to another receiver that might not be able to run the task
-// either. It allows a lower delivery count than Releasable.
+// Offerable is like Releasable, but for a release that may not help, because the next receiver may also be unable to
+// run the task. Its limit on the delivery count is lower.
 func (d Delivery) Offerable() bool { return d.InSession || d.Count <= lastOffer }

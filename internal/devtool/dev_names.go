@@ -38,9 +38,9 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 		b.names.EventsTopic = b.rename(message.TaskEvents, "-events-topic")
 	}
 
-	// Find the sample projector's entity names that the user has taken, because the projector must not consume the
-	// user's messages. It is no clash if only the -subscription flag names the projector's topic: that merely adds a
-	// subscription to it.
+	// The sample projector must not consume the user's messages, so find the entity names that both of them use. The
+	// user's -subscription flag may name the projector's topic without a clash, because that only adds a subscription
+	// to the topic.
 	var taken []string
 	if findQueue(all, inventory.Topic) != nil || hasTopic(file.Namespace, inventory.Topic) {
 		taken = append(taken, inventory.Topic)

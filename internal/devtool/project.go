@@ -68,8 +68,8 @@ func (p *project) addProjection(value string) error {
 	return err
 }
 
-// applyDefaults sets defaults that fit the sample handler, unless the user has named a queue or topic. For the user's
-// own entity, -key has no default, because its producer decides which messages are duplicates.
+// applyDefaults sets defaults that fit the sample handler, unless the user has named a queue or topic. In that case
+// -key gets no default, because the right key depends on how the user's producer identifies duplicate messages.
 func (p *project) applyDefaults() {
 	if !p.Enabled() || cmp.Or(p.Source.Queue, p.Source.Topic, p.Source.Subscription, p.ServiceBusID) != "" {
 		return

@@ -27,7 +27,7 @@ func SVG(d Diagram) string {
 		rows++
 	}
 	width, height := svgGutter+svgPitch*len(d.Lifelines), svgHead+svgRow*rows+40
-	for _, a := range d.Arrows { // a long key must not be cut off
+	for _, a := range d.Arrows { // widen the image so that a long label is not cut off
 		width = max(width, svgGutter+int(float64(utf8.RuneCountInString(a.Label)+8)*svgLetter))
 	}
 	fmt.Fprintf(&b, `<svg class="diagram" xmlns="http://www.w3.org/2000/svg" role="img" aria-labelledby="diagram-title diagram-text" viewBox="0 0 %d %d" width="%d" height="%d">`, width, height, width, height)
@@ -83,7 +83,8 @@ func drawArrow(b *strings.Builder, d Diagram, a Arrow, y, width int) {
 		fmt.Fprintf(b, `<text class="time" x="8" y="%d">%s</text>`, y+4, clock(a.At))
 	}
 	if a.Number == 0 && a.Inferred {
-		label += " (inferred)" // an arrow shows this by its line style, but a remark is only text
+		// Number 0 is a remark. It has no line whose style could mark it as inferred, so mark its label.
+		label += " (inferred)"
 	}
 	half := int(float64(utf8.RuneCountInString(label)) * svgLetter / 2)
 	middle := (from + to) / 2

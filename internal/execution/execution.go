@@ -161,9 +161,9 @@ type Entry struct {
 	Kind        string `json:"kind"` // KindOutbox
 	MessageID   string `json:"messageId"`
 	Run         int    `json:"run"`
-	Child       string `json:"part,omitzero"` // in a parent's partition: the child to start
+	Child       string `json:"part,omitzero"` // in the entry of a fan-out's parent: the child that this entry starts
 
-	Reservations int `json:"reservations,omitzero"` // how often a relay has reserved the entry
+	Reservations int `json:"reservations,omitzero"` // how many times a relay has hidden the entry from other relays; see Store.Reserve
 
 	// Notice is set on an entry that announces a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`

@@ -11,8 +11,8 @@ type Extension struct {
 
 const (
 	// minExtension is the smallest increase of notAfter that is stored, because each increase also rewrites the
-	// execution's payload documents to extend their TTL. Skipping a smaller one is safe: the documents are retained for
-	// much longer than this after notAfter.
+	// execution's payload documents to extend their TTL. Skipping a smaller increase is safe, because the documents
+	// outlive notAfter by much more than minExtension.
 	minExtension = 7 * 24 * time.Hour
 	// minIdle is the shortest wait for which IdleUntil is stored, so that the reconciler skips the execution. For a
 	// shorter wait, the write would cost more than the reconciler's reads that it saves.

@@ -19,9 +19,9 @@ import (
 // and an outbox entry for each child, and a batch has at most 100 operations.
 const MaxChildren = 90
 
-// GroupSize is the number of children whose results are stored in one document. With this size, the largest fan-out
-// fits in one transactional batch of 100 operations: the parent, its payloads, 90 outbox entries, and eight
-// documents for the groups after the first.
+// GroupSize is the number of children whose results are stored in one document. The first group is stored in the parent
+// itself. With this size, the largest fan-out fits in one transactional batch of 100 operations: the parent, one
+// document for its payloads, 90 outbox entries, and the other eight groups.
 const GroupSize = 10
 
 // maxParentID is the maximum length of a parent execution's ID. It leaves room for a child's suffix, such as ":89".
@@ -88,8 +88,8 @@ func (e Execution) NewChild(child string) (Execution, error) {
 	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
-// AsChild returns the entry that e's parent execution should store for e. The second result is false while e's first
-// run is RUNNING, because the parent was created with that entry already.
+// AsChild returns the Child record that e's parent should store for e. The second result is false if there is nothing
+// new to store: the parent lists each child as RUNNING in run 1 from the start.
 func (e Execution) AsChild() (Child, bool) {
 	c := Child{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
 	switch {
@@ -117,9 +117,9 @@ const ChildFailed = "PartFailed"
 
 var errNotAChild = errors.New("it is not a child of this execution")
 
-// FirstJoin prepares the write that records a child's state in its parent, without reading the parent. The store
-// must apply it only if the parent has that child as RUNNING. The index comes from the child's ID, and ok is
-// false if the ID contains none.
+// FirstJoin prepares the write that records a child's state in its parent, without reading the parent. The store must
+// apply it only if the parent has that child as RUNNING. j.Index comes from the child's ID, such as 3 from "parent:3",
+// and ok is false if the ID has no such suffix.
 func FirstJoin(parentID string, child Child, now time.Time) (j Joined, n Note, ok bool) {
 	index, ok := strings.CutPrefix(child.ExecutionID, parentID+":")
 	i, err := strconv.Atoi(index)

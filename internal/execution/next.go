@@ -23,7 +23,7 @@ type Change struct {
 	// cleared after its task was sent.
 	Marked bool
 
-	// Joined is set in a change to a fan-out's parent that records a child's new state.
+	// Joined is set only if the execution is a fan-out's parent. It is the new state of one child.
 	Joined *Joined
 
 	// Reopened is set if a new run starts. That clears EndedAt and Failure, which remain

@@ -157,7 +157,7 @@ func TestNext_EveryEventInEveryStatus(t *testing.T) {
 	}
 }
 
-// A status that is missing from Statuses would escape every test that ranges over them.
+// Statuses must list every declared status, because other tests range over that list and would miss the rest.
 func TestStatuses_MatchDeclarations(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {

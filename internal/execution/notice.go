@@ -33,7 +33,9 @@ func NoticeEntry(id string, run int, n Notice) Entry {
 // NoticeEntry returns the outbox entry for the final state that the change reaches.
 func (c Change) NoticeEntry(id string) Entry {
 	run := c.Note.Run
-	if c.Joined != nil || run == 0 { // The history entry c.Note lacks this execution's run if it is about a child, or if the history is full.
+	// Usually the history entry c.Note has the execution's run. But if the change records a child's result, the entry
+	// is about that child. And if the history is full, the entry is empty.
+	if c.Joined != nil || run == 0 {
 		run = c.FromRun
 	}
 	return NoticeEntry(id, run, Notice{Status: c.Status, EndedAt: c.EndedAt, Result: c.Result, Failure: c.Failure})

@@ -32,9 +32,9 @@ func NextRedispatch(current Execution, counted *Redispatch, age, first time.Dura
 		return next, true
 	}
 	if counted.Run > current.Run {
-		return Redispatch{}, false // current came from a lagging replica: a later run has started
+		return Redispatch{}, false // a later run has started, so the execution was read from a lagging replica
 	}
-	wait := first // maxRedispatchWait does not limit the first wait
+	wait := first // the first wait is used as given, even if it exceeds maxRedispatchWait
 	if counted.Count > 1 {
 		wait = backoff.Policy{Min: first, Max: maxRedispatchWait}.Delay(counted.Count - 1)
 	}

@@ -21,15 +21,15 @@ type Stored struct {
 	WrittenAt time.Time // the time of the last write, by the clock of Cosmos DB; set only with IdleUntil
 
 	UnsentRun  int  // the run whose task message may not have been sent yet, or 0; see Mark
-	MarkedETag ETag // the ETag that the execution had before its Mark was cleared
+	MarkedETag ETag // the ETag before the Mark was cleared, which callers may still use; see Stored.Version
 }
 
 // Cursor is the position in a paged list. Pass "" for the first page. The cursor returned with the last page is
 // "".
 type Cursor string
 
-// Store holds executions and their outbox entries. Every error wraps one of message.Err…,
-// which is message.ErrUnknown if no response arrived.
+// Store holds executions and their outbox entries. Every error wraps a sentinel error of package message. If no
+// response arrived, that is message.ErrUnknown.
 type Store interface {
 	// Create writes an execution and its outbox entries in one transactional batch and
 	// returns its ETag, or message.ErrExists.
@@ -52,10 +52,10 @@ type Store interface {
 	LoadPrimary(ctx context.Context, id string) (Stored, error)
 	// Change applies a transition in one conditional patch, or returns message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
-	// Join writes a child's result to its parent in one conditional patch. It returns message.ErrConflict unless the
-	// parent lists that child at j.Index, as RUNNING, and not in a later run. Otherwise it returns the parent, with
-	// large payloads as null. For a parent with more than GroupSize children, it may return the zero value instead
-	// while a child is still running.
+	// Join writes a child's result to its parent in one conditional patch. The parent must list that child at j.Index,
+	// as RUNNING in j.Child.Run or an earlier run; otherwise the error is message.ErrConflict.
+	// Join returns the updated parent, with large payloads as null. If the parent has more than GroupSize children and
+	// one is still running, it may return a zero Stored instead.
 	Join(ctx context.Context, id string, j Joined, n Note) (Stored, error)
 	// Reopen applies a change and creates an outbox entry in one transactional batch, or
 	// returns message.ErrConflict.
@@ -80,7 +80,7 @@ type Store interface {
 	// Unsent lists outbox entries older than age by the store's clock: about a hundred at
 	// a time, in no order.
 	Unsent(ctx context.Context, age time.Duration, after Cursor) ([]Entry, Cursor, error)
-	// UnsentIn is like Unsent, but lists only one Lane: the entries that wait for the same service.
+	// UnsentIn is like Unsent, but lists only the entries of one Lane, such as those that need the task queue.
 	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
 	// MarkStopped records in a cancelled execution's outbox entry that the cancel has reached all of the execution's
 	// claims. The write also resets the entry's age.
@@ -88,8 +88,8 @@ type Store interface {
 	// Unchanged lists the IDs of the executions that have the given status and were last written between "least" and
 	// "most" ago, by the clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
-	// Due lists the IDs of the RUNNING executions that the reconciler should check, about a hundred at a time. Their
-	// last write and their runAt are at least as old as age, and any IdleUntil has passed.
+	// Due lists the IDs of the RUNNING executions that the reconciler should check, about a hundred at a time. An
+	// execution is due once its last write and its runAt both have the given age, and any IdleUntil has passed.
 	Due(ctx context.Context, age time.Duration, only NewlyDue, after Cursor) ([]string, Cursor, error)
 	// Redispatched reads how often the reconciler has resent an execution's task, and the age of that record. It
 	// returns message.ErrNotFound if there is no record.
@@ -99,8 +99,9 @@ type Store interface {
 	Redispatch(ctx context.Context, r Redispatch, unchanged ETag) error
 }
 
-// NewlyDue limits Store.Due to the executions that recently became due for the reconciler's check. By selects why
-// they became due, and Within how far to look back. The zero value selects all due executions.
+// NewlyDue limits Store.Due to the executions that recently became due for the reconciler's check. For example,
+// {DueByWait, time.Minute} selects those whose wait ended in the last minute. The zero value selects all due
+// executions.
 type NewlyDue struct {
 	By     DueBy
 	Within time.Duration
@@ -141,5 +142,5 @@ type Filter struct {
 
 	// ExceptTypes and DueBy apply only to Cosmos DB queries. Filtering in memory ignores them.
 	ExceptTypes []string
-	DueBy       time.Time // a whole second; if set, excludes executions that are scheduled or suspended until later
+	DueBy       time.Time // if set, excludes executions that are scheduled or suspended beyond this whole second
 }

@@ -5,8 +5,8 @@
 // token is given out twice or given back, so the limit holds however workers start, stop or die.
 //
 // A worker may use a token after its time, by at most a tenth of the limit's period. A limit of n calls per period
-// therefore permits 1.1 n + 1 calls in one period. Another tenth is left for errors in the workers' estimates of the
-// Service Bus clock.
+// therefore permits 1.1 n + 1 calls in one period. The documented bound is 1.2 n + 1, which leaves room for errors in
+// the workers' estimates of the Service Bus clock.
 package fleetrate
 
 import (
@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxAhead exceeds how far into the future any worker reserves a token. A token that is reserved further ahead must
+	// maxAhead is further into the future than any worker reserves a token. A token that is reserved beyond it must
 	// come from a wrong clock.
 	maxAhead = time.Minute
 	// Tasks that the rate limit has postponed may be redelivered together, and then queue inside a worker. maxWaiting
@@ -31,7 +31,9 @@ type Schedule struct {
 	Interval int64     `json:"intervalNanoseconds"`
 	Reserved []byte    `json:"reserved"` // bit i is set if the token at From + i × Interval is reserved
 
-	NextReturn time.Time `json:"nextReturn,omitzero"` // NextReturn is the time up to which the retries of rate-limited tasks are already scheduled, evenly spaced.
+	// NextReturn is when the next task that the rate limit postpones should be redelivered. The time before it is
+	// already filled with the evenly spaced retries of other tasks.
+	NextReturn time.Time `json:"nextReturn,omitzero"`
 }
 
 func (s *Schedule) at(i int) time.Time { return s.From.Add(time.Duration(int64(i) * s.Interval)) }
@@ -63,11 +65,11 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 }
 
 // book records that a worker has scheduled retries for tasks that the rate limit postponed. It advances NextReturn, so
-// that tasks which are postponed later are also redelivered later. until is the end of the period in which this
-// worker's retries are due. booked is the time that their calls need at the rate limit.
+// that tasks which are postponed later are also redelivered later. This worker's retries are all due by the time
+// "until", and their calls take the duration "booked" at the rate limit.
 //
-// Other workers may have scheduled their retries for the same period. So NextReturn always advances by a part of
-// booked, even if it is already later than until.
+// Other workers may have scheduled their retries for the same period. So even if NextReturn is already past "until", it
+// still advances by a part of "booked".
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
 	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
@@ -78,8 +80,8 @@ func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 type order struct {
 	count       int
 	from, until time.Time
-	gap         time.Duration // the least average time between two tokens
-	slack       time.Duration // after a token that was later than planned, the next gap may shrink by this much
+	gap         time.Duration // on average, the reserved tokens are at least this far apart
+	slack       time.Duration // if a token is later than planned, the next gap may shrink by up to this much to catch up
 }
 
 // reserve takes up to o.count of the earliest free rate-limit tokens between o.from and o.until. Each token is

@@ -70,8 +70,8 @@ func (r Route) Observed(key string, o Outcome) Sent {
 	return StorableSent(sent)
 }
 
-// The longest idempotency key, and the longest other field, of a Sent that is stored in a claim. Every key that a
-// worker derives fits.
+// Length limits for a Sent that is stored in a claim: maxSentKey for its Key, and maxSentText for each other field. No
+// key that a worker derives exceeds maxSentKey.
 const (
 	maxSentKey  = 255
 	maxSentText = 160

@@ -91,7 +91,7 @@ type Rejection struct {
 	Status      int    `json:"status,omitzero"` // the HTTP status, or 0
 	Description string `json:"description"`     // a summary of the step's error
 	Detail      string `json:"detail,omitzero"` // may quote the payload, so it is never logged
-	Stored      bool   `json:"stored,omitzero"` // the downstream returns the same rejection for this idempotency key
+	Stored      bool   `json:"stored,omitzero"` // a retry with the same key would get this rejection again
 }
 
 func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: " + r.Description }
@@ -100,7 +100,7 @@ func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: "
 // first colon, so reserve:1 and reserve:2 are one group. Steps that send a message are grouped by queue or topic.
 func (s Step) Group() string {
 	if s.Entity != "" {
-		return "send:" + s.Entity // cannot collide with a group from a step's name, which has no colon
+		return "send:" + s.Entity // cannot equal a group returned below, because those contain no colon
 	}
 	group, _, _ := strings.Cut(s.Name, ":")
 	return group

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A dial error proves that nothing was sent only if this package's Transport observed it (yamlhandler/D3).
+// A dial error proves that nothing was sent, but only if the request went through this package's Transport. With any
+// other transport, the outcome is unknown (yamlhandler/D3).
 func TestClassify_TrustsOnlyATrackedDialError(t *testing.T) {
 	refused := roundTripFunc(func(*http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}

@@ -11,14 +11,17 @@ const maxUnknown = 1000
 
 // evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied" after
 // a 200, for example if the body declines a payment. That report is trusted only if the 200 was the response to the
-// call's last request. If the handler's error may come from another request, the 200 counts as a possible effect.
+// call's last request, and no other request overlapped it or was rejected. Otherwise the report may be about a
+// different request, so the 200 counts as a possible effect.
 type evidence struct {
 	started, active int           // how many requests have started, and how many are in flight
-	pending         []fingerprint // effectful requests that have no result yet
+	pending         []fingerprint // requests that can have an effect ("effectful") and have no result yet
 	unknown         []fingerprint // effectful requests whose outcome is unknown
-	rejected        []fingerprint // up to two different effectful requests that were certainly not applied
-	provisional     string        // why the last request may have had an effect; counts only if another request follows
-	reason          string        // why the call may have had an effect
+	// rejected lists effectful requests that were certainly not applied. Two different ones are enough, because the
+	// finish method only asks whether any of them differs from the current request.
+	rejected    []fingerprint
+	provisional string // why the last request may have had an effect; becomes the reason if another request starts
+	reason      string // why the call may have had an effect even if its handler reports none, or ""
 }
 
 // entry describes one request of the call.
@@ -67,7 +70,7 @@ func (e *evidence) finish(n entry, got result) {
 	}
 }
 
-// lose records a request whose outcome the handler cannot know.
+// lose records that a request's response was lost, so the handler cannot know whether the request was applied.
 func (e *evidence) lose(n entry, reason string) {
 	e.reason = cmp.Or(e.reason, reason)
 	e.remember(n)

@@ -40,11 +40,10 @@ func sendOnce(base http.RoundTripper, r *request, bodyFailed func()) (resp *http
 
 // wire follows net/http through one round trip, and stops a resend (H1).
 //
-// net/http resends a request with an Idempotency-Key header if a reused HTTP/1 connection
-// breaks, and any request after some HTTP/2 stream errors. It has no setting against that,
-// and removing GetBody does not cover a request without a body. Every resend requests a
-// connection first, so the hooks stop it there. A request of which nothing was written may
-// still move to another connection.
+// net/http resends a request with an Idempotency-Key header if a reused HTTP/1 connection breaks, and any request after
+// some HTTP/2 stream errors. No setting turns that off, and clearing Request.GetBody helps only if the request has a
+// body. But net/http must get a connection before every resend, so the httptrace hooks cancel the request at that
+// point. If nothing has been written yet, they let net/http try another connection.
 type wire struct {
 	cancel     context.CancelCauseFunc
 	resendable bool
@@ -79,8 +78,8 @@ func (w *wire) hooks() *httptrace.ClientTrace {
 			w.awaiting.Store(!w.resendable)
 		},
 		GotFirstResponseByte: func() {
-			// A wrapping transport may fetch an access token under the request's context. The write that follows the
-			// token's response is then not a resend.
+			// This may be the response to a token request that a wrapping transport made with the same context, and so
+			// with the same hooks. The real request is then written next, and must not be stopped as a resend.
 			if !w.standard {
 				w.awaiting.Store(false)
 			}
@@ -109,7 +108,8 @@ func (w *wire) sent(ctx context.Context, err error) bool {
 	case w.requested.Load():
 		return false
 	}
-	return !isDialError(err) // The transport called no httptrace hooks, so only the error shows whether the request may have been sent.
+	// The transport called no httptrace hooks, so judge by the error: only a failed dial proves that nothing was sent.
+	return !isDialError(err)
 }
 
 func isHTTP2(conn net.Conn) bool {

@@ -12,16 +12,18 @@ const maxPastResolves = 2 * 16
 // Rounds summarises the rounds that a workflow has ended with Continue. Its size is limited, whatever the number
 // of rounds. It requires format version 4.
 type Rounds struct {
-	Ended int `json:"ended"` // the number of ended rounds; part of later steps' keys, so it never decreases
+	// Ended counts the ended rounds. It must never decrease, because later steps' idempotency keys include the round.
+	Ended int `json:"ended"`
 	// Payload is the argument of the last Continue, as JSON text. It replaces the message's payload. An operator's
 	// repair of the payload clears it.
 	Payload   string `json:"payload,omitzero"`
-	HadEffect bool   `json:"hadEffect,omitzero"` // an ended round applied a step
+	HadEffect bool   `json:"hadEffect,omitzero"` // a step of an ended round had an effect
 
 	Removed int             `json:"removed,omitzero"` // how many signals the ended rounds removed from the claim
 	Signals []RemovedSignal `json:"signals,omitzero"` // the newest removed signals, at most MaxSignals
-	// Resolves lets ResolvedEarlier recognise the newest steps that operators resolved in the ended rounds. It has two
-	// hashes for each: one of the step's name and result reference, and one of the reference alone.
+	// Resolves lets ResolvedEarlier recognise the newest steps that operators resolved in the ended rounds. Each such
+	// step adds two hashes. The first covers its name and result reference. The second covers only the reference, for a
+	// search without a step name.
 	Resolves []string `json:"resolves,omitzero"`
 }
 

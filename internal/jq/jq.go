@@ -44,17 +44,18 @@ type Expr struct {
 // Compile parses and compiles an expression.
 func Compile(source string) (*Expr, error) { return compile(source, nil) }
 
-// CompileStrict is like Compile, but makes a missing field an error, where jq would silently produce null. That
-// applies to a plain path such as .a["b-c"][0] that is the whole expression, an object's value or part of a
-// string. An explicit null in the input is not an error, and neither is a missing optional path such as .a.b?.
+// CompileStrict is like Compile, but makes a missing field an error, where jq would silently produce null. It checks
+// plain paths, such as .a["b-c"][0], in three places: as the whole expression, as a value in {x: .a}, and within a
+// string such as "id-\(.a)". An explicit null in the input is not an error, and neither is a missing optional path such
+// as .a.b?.
 func CompileStrict(source string) (*Expr, error) {
 	return compile(source, func(*gojq.Query) bool { return true })
 }
 
-// CompileKey compiles an expression that identifies a message. As in CompileStrict, a missing path is an error, but
-// only if gojq prints that path without spaces, quotes, parentheses or minus signs. Other missing paths, such as .a1.b
-// (printed with a space) and .a[-1], yield null. Never change these results: the keys of stored claims already contain
-// that "null".
+// CompileKey compiles an expression that identifies a message. It is like CompileStrict, except that some missing paths
+// yield null instead of an error. They are the paths whose text, as gojq formats it, has a space, quote, parenthesis or
+// minus sign. Examples are .a[-1] and .a1.b, into which gojq inserts a space. Never change these results: the keys of
+// stored claims already contain that "null".
 func CompileKey(source string) (*Expr, error) {
 	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(-`) })
 }
@@ -97,12 +98,11 @@ func Normalize(source string) string {
 // String returns the source of the expression.
 func (e *Expr) String() string { return e.source }
 
-// Eval returns the expression's output, or nil if it has none. More than one output
-// is an error. Errors may quote the input, so keep them out of logs and spans.
+// Eval returns the expression's output, or nil if it has none. More than one output is an error. Errors may quote the
+// input, so keep them out of logs and spans.
 //
-// Eval waits while other evaluations use the memory that it needs. If ctx is done
-// first, the error wraps ErrInterrupted. Any other result but ErrInternal depends only
-// on the input.
+// Eval waits while other evaluations use the memory that it needs. If ctx is done first, the error wraps
+// ErrInterrupted. Apart from ErrInterrupted and ErrInternal, the same input always gives the same result.
 func (e *Expr) Eval(ctx context.Context, input Value) (output Value, err error) {
 	p, pooled := e.programs.Get().(*program)
 	if !pooled {
@@ -125,7 +125,9 @@ func (p *program) eval(ctx context.Context, input Value, reads *need) (output Va
 		}
 		return err
 	})
-	if p.fallback != nil && (errors.Is(err, errMemory) || errors.Is(err, errSteps)) { // the fallback's limit is lower, which is not the input's fault
+	// Fallback mode (see fallback.go) has lower limits. If one is exceeded, report why that mode is in use, instead of
+	// blaming the input.
+	if p.fallback != nil && (errors.Is(err, errMemory) || errors.Is(err, errSteps)) {
 		return nil, p.fallback
 	}
 	return output, err
@@ -160,7 +162,8 @@ func (p *program) run(m *meter) (output Value, err error) {
 	if remaining(output, MaxOutput, maxDepth) < 0 || encoded > maxEncoded {
 		return nil, fmt.Errorf("%w: the output is larger than %d bytes or nested too deeply", ErrLimit, MaxOutput)
 	}
-	if encoded > m.limit { // the caller will encode the output, which must also fit in this evaluation's memory limit
+	// The caller will encode the output as JSON. That text must also fit in this evaluation's memory limit.
+	if encoded > m.limit {
 		return nil, errMemory
 	}
 	return output, nil

@@ -24,7 +24,7 @@ const (
 	instructionsPerValue = 50
 	memoryPerValue       = 64
 
-	maxEncoded = 3 * MaxOutput // bytes of output, counting escapes and the longest form of each number
+	maxEncoded = 3 * MaxOutput // limits the output's worst-case size as JSON: with escapes, and each number in its longest form
 	maxDepth   = 10_000
 )
 
@@ -56,8 +56,8 @@ var lanes = []struct {
 	{MaxWithInput, MaxSteps, make(chan struct{}, 1)},
 }
 
-// metered calls evaluate under the smallest limits on memory and steps in lanes. Whenever the evaluation exceeds
-// its limits, metered restarts it under the next larger ones.
+// metered calls evaluate in the first lane, which has the lowest limits. If the evaluation exceeds a lane's limit on
+// memory or steps, metered restarts it in the next lane.
 func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
 	for _, lane := range lanes {
 		select {
@@ -102,14 +102,14 @@ type meter struct {
 
 	input     Value
 	values    int       // the number of JSON values that were decoded for input
-	inputHeap heap      // the memory of input, which measurements skip because the field fixed counts it
-	machine   gojq.Iter // the running program; nil in the fallback
-	sliced    []block   // the strings and arrays of which a slice may exist
+	inputHeap heap      // the input's memory; measure skips it, because m.fixed already includes it
+	machine   gojq.Iter // the running program; nil if it could not be instrumented (see program.fallback)
+	sliced    []block   // strings and arrays that may have been sliced; a slice keeps the whole value in memory
 	text      strings.Builder
 }
 
-// instructionBytes is an allowance for the stack frames, variables and literals that
-// instructions allocate.
+// instructionBytes is the memory that is charged for each instruction. It is an allowance for stack frames, variables
+// and literals.
 const instructionBytes = 64
 
 // Done counts instructions: gojq calls it before each one.
@@ -138,7 +138,7 @@ func (m *meter) Err() error { return m.err }
 func (m *meter) charge(c cost) bool {
 	m.allocated += c.memory
 	if m.allocated > max(m.limit-m.fixed-m.live, m.limit/8) {
-		if m.machine == nil { // nothing can be measured, so everything that was allocated counts as in use
+		if m.machine == nil { // an uninstrumented program cannot be measured, so assume that it has freed nothing
 			m.live += m.allocated - c.memory
 		} else if c.memory <= m.limit {
 			m.measure()

@@ -43,7 +43,8 @@ func (p *program) matchCost(v Value, args []Value) cost {
 		return cost{}
 	}
 	re := p.pattern(source, flags)
-	if re == nil { // gojq reports an invalid pattern, and the meter reports a pattern that is too large
+	// If re is nil, no search will run: gojq rejects an invalid pattern, and the meter rejects one that is too large.
+	if re == nil {
 		return cost{memory: len(source) * stateBytes}
 	}
 	c := cost{steps: times(len(text)/4+1, re.states)}
@@ -55,8 +56,8 @@ func (p *program) matchCost(v Value, args []Value) cost {
 	if strings.Contains(flags, "g") {
 		matches += len(re.FindAllStringIndex(text, p.meter.limit/each))
 	}
-	// The estimate allows for two things that gojq does: it counts the characters before every capture group, and it
-	// may add an empty match after each match.
+	// The cost includes extra work: gojq counts the characters that precede every capture group, and may add an empty
+	// match after each match.
 	return c.plus(p.sliceCost(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
 }
 

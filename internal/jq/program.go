@@ -17,7 +17,7 @@ type program struct {
 	meter    *meter
 	runs     int
 	patterns patterns
-	fallback error // why the code could not be instrumented; nil if it is
+	fallback error // why the code runs without the checks that instrument adds; nil if it has them
 }
 
 // native is the signature of the functions that gojq implements in Go.
@@ -28,7 +28,7 @@ var machineState = []string{"stack", "paths", "scopes", "values", "forks", "args
 
 var withRequired = gojq.WithFunction(requiredFunc, 2, 2, required)
 
-// plainProgram compiles a query without changing the code.
+// plainProgram compiles a query, without the checks that instrument adds.
 func plainProgram(query *gojq.Query) (*program, error) {
 	code, err := gojq.Compile(query, withRequired)
 	if err != nil {
@@ -37,8 +37,9 @@ func plainProgram(query *gojq.Query) (*program, error) {
 	return &program{code: code}, nil
 }
 
-// instrument makes the compiled code ask the meter for each costly operation. It wraps each native function. It moves
-// each other costly instruction to the end of the code, next to a call of the meter, and adds jumps to there and back.
+// instrument changes the compiled code so that each costly operation is charged to the meter. A native function is
+// simply wrapped. Any other costly instruction is replaced by a jump to new code at the end of the program. That code
+// runs the instruction together with a call of the meter, and jumps back.
 func (p *program) instrument() (err error) {
 	defer recoverInternal(&err)
 	codes := field(reflect.ValueOf(p.code), "codes")
@@ -133,8 +134,9 @@ func exported(v reflect.Value) reflect.Value {
 	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
 }
 
-// owns reports whether an assignment has allocated the array or object v, and so changes it in place.
-// allocator is gojq's set of those addresses, whose type is uintptr before gojq 0.12.21.
+// owns reports whether a jq assignment has allocated the array or object v itself, and so changes it in place.
+// allocator is gojq's set of the addresses that the assignment has allocated. Before gojq 0.12.21, its keys are uintptr
+// values instead of pointers.
 func owns(allocator, v Value) bool {
 	set, address := reflect.ValueOf(allocator), reflect.ValueOf(reflect.ValueOf(v).UnsafePointer())
 	if set.Type().Key().Kind() == reflect.Uintptr {
@@ -143,9 +145,9 @@ func owns(allocator, v Value) bool {
 	return set.MapIndex(address).IsValid()
 }
 
-// releaseCopies lets Go free the arrays and objects that a jq assignment has copied and no longer uses, which are those
-// that h has not counted. gojq lists an assignment's copies in a set, its allocator. Since gojq 0.12.21, that set keeps
-// each copy alive until the assignment ends, even if the copy has been overwritten.
+// releaseCopies lets Go free the arrays and objects that a jq assignment has copied and no longer uses. gojq lists
+// those copies in a set, the allocator. Since gojq 0.12.21, that set keeps even an overwritten copy alive until the
+// assignment ends. So releaseCopies removes from the set every copy that h has not found in use.
 func (h *heap) releaseCopies() {
 	if len(h.allocators) == 0 {
 		return

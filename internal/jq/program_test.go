@@ -63,7 +63,8 @@ func TestProgram_SyntaxMatchesGojq(t *testing.T) {
 	}
 }
 
-// copyingBuiltins are the public native functions for which copyCost, the default estimate, is known to be enough.
+// copyingBuiltins are the public jq functions, implemented in Go, that need no cost estimate of their own. They are
+// known to cost no more than the default estimate, copyCost.
 var copyingBuiltins = strings.Fields(`
 	acos acosh ascii_downcase ascii_upcase asin asinh atan atan2 atanh builtins cbrt ceil copysign cos cosh drem erf
 	erfc exp exp10 exp2 expm1 fabs fdim floor fma fmax fmin fmod frexp gamma gmtime hypot implode infinite isfinite
@@ -121,8 +122,8 @@ func TestBuiltins_AreLimitedAndMatchGojq(t *testing.T) {
 	}
 }
 
-// An allocator is gojq's set of the copies that an assignment has made. The test builds its own, with the type that
-// gojq 0.12.21 uses, so that it also runs with an earlier version.
+// During a jq assignment, gojq records the arrays and objects that it copies in a set, called the allocator. The test
+// builds that set by hand, with the type that gojq 0.12.21 uses, so that it also runs with an earlier version.
 func TestReleaseCopies_KeepsOnlyTheCopiesInUse(t *testing.T) {
 	array, object, overwritten := make([]Value, 2, 5), map[string]Value{"a": 1}, []Value{1}
 	allocator := map[unsafe.Pointer]struct{}{}

@@ -84,8 +84,9 @@ func arrayIndex(i *gojq.Index) string {
 	return sign + t.Number
 }
 
-// requirePaths rewrites query so that a missing path such as .a.b is an error instead of null. It rewrites a path
-// if selected returns true for it, and it is the whole expression, an object's value or part of a string.
+// requirePaths rewrites query so that a missing path such as .a.b is an error instead of null. It considers each path
+// that is the whole expression, an object's value or part of a string. The callback "selected" chooses which of those
+// paths are rewritten.
 func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 	if selected == nil {
 		return
@@ -134,7 +135,8 @@ func (e MissingError) Error() string {
 // required returns the value at a path of field names and indexes, such as .items[0].id, or an error if there is
 // none. args[0] is the path as text, and args[1] lists its field names and indexes.
 func required(v Value, args []Value) Value {
-	steps := args[1].([]Value) // requirePaths writes the call, so any other type is an internal error
+	// The jq calls that requirePaths generates always pass an array. Any other type panics, and becomes ErrInternal.
+	steps := args[1].([]Value)
 	for _, step := range steps {
 		found := false
 		switch parent := v.(type) {
@@ -161,8 +163,8 @@ func visitSource[T any](e *Expr, f func(*T)) {
 	visit(reflect.ValueOf(query), f)
 }
 
-// Reads is like MayRead, but the expression must also spell out the path's last name: as a
-// field, in a pattern, or as a whole string, as in has("a").
+// Reads is like MayRead, but the last name in the path must also appear in the expression. For the name "a", that can
+// be a field (.a), a pattern (. as {$a}) or a whole string (has("a")).
 func (e *Expr) Reads(path ...string) bool {
 	var names []string
 	visitSource(e, func(i *gojq.Index) { names = append(names, i.Name) })

@@ -8,8 +8,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// FuzzOpenAs checks that openAs accepts and decodes exactly what OpenEvent and
-// openData do.
+// FuzzOpenAs checks that openAs is equivalent to OpenEvent followed by openData: both must accept the same bodies, and
+// decode them to the same values.
 func FuzzOpenAs(f *testing.F) {
 	at := time.Unix(0, 0)
 	good, err := Task{ExecutionID: "82f3", Run: 1, Type: "a", Payload: jsontext.Value(`{"b":1}`), Deadline: at, NotAfter: at}.Message("82f3", at)

@@ -112,9 +112,9 @@ func checkNumber(literal string) error {
 	return nil
 }
 
-// Canonical returns the RFC 8785 form of a JSON text, or an error if it has none.
-// Unlike RFC 8785 it keeps every digit of an integer beyond 2^53. Long decimals are
-// rounded; Digits tells them apart. Use the form for digests, never as a payload.
+// Canonical returns the RFC 8785 form of a JSON text, or an error if it has none. Use the form for digests, never as a
+// payload. Unlike RFC 8785, it keeps every digit of an integer beyond 2^53. It does round long decimals, so use
+// [Digits] to distinguish texts that differ only in those.
 func Canonical(text []byte) ([]byte, error) {
 	if err := checkNumbers(text); err != nil {
 		return nil, err

@@ -22,9 +22,9 @@ type Task struct {
 	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
 	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
 	Asserted      bool           `json:"asserted,omitzero"`
-	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, if no call can have been applied
-	RepairedIn    int            `json:"repairedIn,omitzero"`      // the run in which an operator supplied the payload, which the claim may not show yet
-	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution, returned in the event
+	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, unless an earlier call may have been applied
+	RepairedIn    int            `json:"repairedIn,omitzero"`      // the run in which an operator replaced the payload; the claim may not record that repair yet
+	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution's id, which the worker copies to its event
 	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
 	Signals       int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when the wake-up was sent
 	Unknown       jsontext.Value `json:",embed"`
@@ -80,7 +80,7 @@ type Completed struct {
 	Warning       string         `json:"warning,omitzero"` // a defect of the result, such as a missing declared field
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if a takeover rejected its write
+	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if that worker lost the claim to a takeover
 	Unknown       jsontext.Value `json:",embed"`
 }
 
@@ -101,7 +101,7 @@ type Failed struct {
 	Outcome       string         `json:"outcome"`
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if a takeover rejected its write
+	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if that worker lost the claim to a takeover
 	Unknown       jsontext.Value `json:",embed"`
 }
 

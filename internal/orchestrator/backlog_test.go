@@ -42,7 +42,9 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) {
 		}
 		a.FailSends(nil)
 		env.FailSends(nil)
-		submitting := backlog * 20 * time.Millisecond / clients // each submission needs a batch, a send and a delete
+		// Estimate how long the clients would take to submit this backlog, at 20 ms per task for a batch, a send and a
+		// delete. The relays get about twice that time to send it.
+		submitting := backlog * 20 * time.Millisecond / clients
 		time.Sleep(time.Second + 2*submitting)
 		distinct := sentTasks(t, a)
 		maps.Copy(distinct, sentTasks(t, env))
@@ -134,8 +136,8 @@ func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) {
 	}
 }
 
-// While workers report that they are postponing a task type, a lost task looks like a postponed one. So the
-// reconciler resends the task at its deadline (orchestrator/E5).
+// While workers report that they are postponing a task type, the reconciler cannot tell a lost task from a postponed
+// one. It therefore waits until the task's deadline before it resends the task (orchestrator/E5).
 func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
@@ -157,8 +159,8 @@ func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	})
 }
 
-// A claim may show that its task waits for a worker with the right handler, although the task's message is lost.
-// So the reconciler resends the task at its deadline (orchestrator/E5).
+// The reconciler resends a task at its deadline even if the claim shows that the task is waiting for a worker with the
+// right handler. The task's message may have been lost during that wait (orchestrator/E5).
 func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()

@@ -63,7 +63,8 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 
 // stopClaim records the cancel in a task's claim. From then on, no worker starts a call for the task.
 func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
-	// The task's scheduled message will still be delivered, so retain the cancelled claim until after that.
+	// A task with a RunAt still gets its scheduled message at that time. Retain the cancelled claim for that much
+	// longer, so that the worker finds it and drops the message.
 	manager := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
 	manager.Retention += max(e.RunAt.Sub(e.CreatedAt), 0)
 	_, err := manager.Cancel(ctx, claimFacts(e))

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// noticeCredits is what one notification costs in Service Bus throttling credits, if its topic has three filters.
+// noticeCredits is what one notification costs in Service Bus throttling credits: one for the message, and one for each
+// of the three filters that its topic is assumed to have.
 const noticeCredits = 4
 
 // CancelInBulk is like Cancel, but is rate-limited for use in a bulk command. s may describe a child of a fan-out
@@ -35,8 +36,8 @@ func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by
 	return err
 }
 
-// anyAge is a minimum age that every outbox entry has. It is negative because the query only estimates the
-// current time, so a new entry can seem to be from the future.
+// anyAge is the minimum age to pass to UnsentIn to list every outbox entry. Zero would not do: the query only estimates
+// the current time, so a new entry can seem to be from the future.
 const anyAge = -time.Hour
 
 // UnstoppedIn reads one page of the outbox, and lists the tasks of a type that may still run although they have

@@ -92,8 +92,8 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		err = r.extendWorkflow(ctx, current, &c)
 	}
 	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
-		// Resend only a task that no worker is running. If a workflow's wait has just ended, its message is probably
-		// still queued.
+		// Do not resend: either the task is not abandoned, or its workflow's wait has not been over for ReconcileAge.
+		// Soon after a wait, the workflow's message is probably still queued.
 		return err
 	}
 	current.Execution = Extended(current.Execution, &c)
@@ -123,7 +123,8 @@ func (r *reconciler) checkFailed(ctx context.Context, id string) error {
 		r.Counters.reconcile(ctx, "failed", claim.FoundCompleted)
 		return r.finish(ctx, completedBy(*c), execution.Stored{})
 	}
-	// A parent execution has no claim, but its failed children may have recovered since.
+	// There is no claim, so this may be the parent of a fan-out. Check whether its failed children have since
+	// completed.
 	parent, err := r.Store.LoadState(ctx, id)
 	if err != nil || len(parent.Execution.Children) == 0 || parent.Execution.Status != execution.Failed {
 		return ignoreNotFound(err)
@@ -219,9 +220,9 @@ func failedBy(c claim.Claim) message.Event {
 	}}
 }
 
-// deferred reports whether workers may be postponing the task, for example because of a rate limit or an outage.
-// Its message would then still be queued, and a resend would duplicate it. After the task's deadline the result
-// is false, so that a lost task is resent even if its type is always being postponed.
+// deferred reports whether workers may be postponing the task, for example because of a rate limit or an outage. Its
+// message would then still be queued, and a resend would duplicate it. After the task's deadline the result is false.
+// Otherwise a lost task would never be resent while workers keep postponing other tasks of its type.
 func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, error) {
 	states, err := r.typeStates()
 	if err != nil || !states.Defers(current.Execution.Type) {
@@ -233,9 +234,9 @@ func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, e
 }
 
 // redispatch resends a task that no worker is running, if a resend is due. It stores the new count of resends before it
-// sends, so that only one of several replicas sends. A crash in between delays the task until the next resend. The task
-// carries the higher of the execution's and the claim's run numbers. The claim's is higher only after the database was
-// restored.
+// sends, so that only one of several replicas sends. A crash in between delays the task until the next resend.
+//
+// After a database restore, the claim may be in a later run than the execution. The task then has the claim's run.
 func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	e := current.Execution
 	if waits, err := r.deferred(current, c); err != nil || waits {

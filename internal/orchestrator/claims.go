@@ -47,7 +47,7 @@ func EffectOf(e execution.Execution, c *claim.Claim) string {
 	return journal.EffectUnknown // the claim has expired
 }
 
-// claimFacts returns the facts about an execution that decisions on its claim need.
+// claimFacts converts an execution to the form that package claim needs to examine, cancel or signal its claim.
 func claimFacts(e execution.Execution) claim.Execution {
 	request, _ := e.RequestOf(e.Run)
 	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: request, Repaired: len(e.Repairs) > 0, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxPendingClears = 10_000 // executions whose dead letters await removal; the reconciler finds any others
-	maxInherited     = 1000   // the most dead-letter removals that bulk requests can leave to be finished in the background
+	maxPendingClears = 10_000 // the most executions in clearing.pending; the reconciler later finds those that did not fit
+	maxInherited     = 1000   // the most batches of dead letters that bulk requests can leave for background removal
 	clearReach       = 1000   // a search for obsolete dead letters reads at least this many messages
 	// clearRest is how long Clear pauses after a search that has read several pages of dead letters. Removals that are
 	// requested during the pause then share the next search.

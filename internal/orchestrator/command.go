@@ -28,9 +28,9 @@ type operation struct {
 	apply  func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }
 
-// operate reads the execution, decides, and writes conditionally on the ETag. After a conflict or a lost
-// response it starts again. If the lost write was applied, the new decision is a no-op. done reports whether
-// this call wrote.
+// operate reads the execution, decides on a change, and writes it conditionally on the ETag. After a conflict or a lost
+// response it starts again. If the write was applied and only its response was lost, the next pass finds nothing to
+// change. The result "done" reports whether this call wrote.
 func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (current execution.Stored, done bool, err error) {
 	err = o.confirmRejection(func(load loader) error {
 		current, done, err = o.operateOn(ctx, load, id, op)
@@ -88,8 +88,10 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 }
 
 // stampLocally sets the times in an operator's change from this process's clock, which also dates the other history
-// entries. The change was computed with the Cosmos DB clock, which has only whole seconds. Overwriting EndedAt is safe:
-// the delay before a replay counts from the EndedAt of a failure, and no operator action fails an execution.
+// entries. The change was computed with the Cosmos DB clock, which has only whole seconds.
+//
+// This cannot shorten the delay before a replay. That delay counts from the EndedAt of a failure, and an operator's
+// change never marks an execution as failed.
 func stampLocally(change *execution.Change) {
 	change.Note.At = time.Now().UTC()
 	if !change.EndedAt.IsZero() {

@@ -13,7 +13,8 @@ import (
 )
 
 // The reconciler checks a workflow once when it starts a long wait, and then skips it until the wait ends (E11).
-// If many workflows start to wait together, these checks make one sweep long. Two rules limit the harm:
+// If many workflows start to wait together, a sweep (one check of every due execution) takes long. A sweep lists the
+// executions with paged queries, called passes. Two rules limit the harm of a long sweep:
 //
 //   - Executions that become due during a long sweep are listed in separate passes. All passes alternate
 //     page by page, so the backlog does not delay those executions.
@@ -22,8 +23,8 @@ import (
 
 const (
 	maxPasses = 32 // no new pass (paged query) starts while this many are unfinished
-	// passOverlap is how much further back each query for due executions looks, because Cosmos DB's timestamps
-	// have only whole seconds.
+	// passOverlap makes a pass start its time range this long before pass.since. It could otherwise miss an execution,
+	// because Cosmos DB's timestamps have only whole seconds.
 	passOverlap = 5 * time.Second
 )
 
@@ -32,8 +33,10 @@ var errCheckedElsewhere = errors.New("another replica has checked the execution"
 
 // A pass is one paged query for the executions that are due for a check. The zero value lists all of them.
 type pass struct {
-	only   execution.NewlyDue
-	since  time.Time // list what became due after this time; converted to only.Within for the first page
+	only execution.NewlyDue
+	// since limits the pass to executions that became due after this time. The query takes a duration instead, so
+	// passes.next computes only.Within from it before the first page.
+	since  time.Time
 	cursor execution.Cursor
 }
 
@@ -43,17 +46,17 @@ func (p pass) full() bool { return p.only.By == 0 }
 type passes struct {
 	open      []pass    // the unfinished passes, which take turns to read a page; open[0] is next
 	startedAt time.Time // when the newest pass started
-	yielded   bool      // a pass was left to another replica since startedAt
+	yielded   bool      // since startedAt, a pass was abandoned because another replica was doing the same checks
 
 	// backlog is the time spent checking executions since startedAt, minus the time spent querying for them. New passes
-	// (paged queries for due executions) start when it is large enough. Query time is subtracted because queries are
-	// slow if indexes are missing, and more passes would then leave no time for checks.
+	// start when it reaches half a ReconcilePeriod. Subtracting the query time keeps slow queries, as with a missing
+	// index, from starting more passes, whose queries would leave no time for checks.
 	backlog time.Duration
 }
 
 // start adds a pass (paged query) over all due executions, unless one is open. If an earlier pass is unfinished, in
 // this replica or another, start also puts shorter passes at the front of the list. Those list only the executions that
-// have become due since the previous call of start.
+// have become due since the previous call of start, which thus need not wait for the long pass.
 func (p *passes) start() {
 	if p.yielded || len(p.open) > 0 {
 		for _, by := range []execution.DueBy{execution.DueBySchedule, execution.DueByWait, execution.DueByAge} {
@@ -114,8 +117,8 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 // forgetWorkers drops the cached database format, task type states and list of workers. The next check that needs
 // one of them reads it again.
 func (r *reconciler) forgetWorkers(ctx context.Context) {
-	// Setting an execution's IdleUntil requires database format 4, because an orchestrator of release 0.3.0 would not
-	// clear that field on a signal or a replay.
+	// An execution's IdleUntil makes the reconciler skip it. Setting that field requires database format 4, because an
+	// orchestrator of release 0.3.0 would not clear it on a signal or a replay.
 	r.mayIdle = readOnce(func() (bool, error) {
 		err := r.CheckUpgrade(ctx, message.Format4, "an idle time")
 		return err == nil, err
@@ -134,9 +137,9 @@ func (r *reconciler) forgetWorkers(ctx context.Context) {
 	})
 }
 
-// justMadeIdle reports whether the execution's IdleUntil is in the future, and the execution was written within the
-// last half ReconcilePeriod. That suggests that another replica has just checked it. IdleUntil alone would not, because
-// a stale query result can also list an execution that has been idle for longer.
+// justMadeIdle reports whether another replica seems to have just checked the execution and set its IdleUntil. A future
+// IdleUntil is not enough evidence, because a stale query result can list an execution that became idle earlier. So the
+// execution must also have been written within the last half ReconcilePeriod.
 func (r *reconciler) justMadeIdle(s execution.Stored) bool {
 	return s.IdleUntil.After(s.At) && s.At.Sub(s.WrittenAt) <= r.ReconcilePeriod/2
 }

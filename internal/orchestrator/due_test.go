@@ -45,8 +45,8 @@ func seedScheduled(c *apitest.Cluster, env *apitest.Env, prefix string, n int, d
 // emptyQuery is how many request units the emulator charges for a query page that examines no item.
 const emptyQuery = 2.3
 
-// unitsDuring returns the request units spent during d, without the base cost of the sweeps' queries. It reads
-// the event log every ten seconds, so that the log does not overflow.
+// unitsDuring returns the request units spent during d. It omits the periodic queries that find nothing. It reads the
+// event log every ten seconds, so that the log does not overflow.
 func unitsDuring(c *apitest.Cluster, d time.Duration) (total float64) {
 	for range d / (10 * time.Second) {
 		before := c.Hub.Last()
@@ -114,9 +114,9 @@ func delayOf(id string, limit time.Duration, replicas ...*apitest.Env) time.Dura
 	return time.Since(start)
 }
 
-// The reconciler's first checks of many sleeping workflows must not delay the resend of a task that becomes due
-// later (orchestrator/E5, E11). The test uses 2,000 workflows at 10 RU/s, which take as long as 100,000 at the
-// default rate.
+// The reconciler checks each workflow once when it starts to sleep. A backlog of these checks must not delay the resend
+// of a task that becomes due later (orchestrator/E5, E11). The test checks 2,000 workflows at 10 RU/s, which takes as
+// long as 100,000 at the default rate.
 func TestReconcile_NewSleepersDelayNoLaterTask(t *testing.T) {
 	const budget, due = 10, 27 * time.Minute
 	for _, replicas := range []int{1, 3} {

@@ -53,7 +53,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 func (o *Orchestrator) transition(ctx context.Context, event message.Event, current execution.Stored) (execution.Decision, error) {
 	id, now := event.ExecutionID(), time.Now().UTC()
 	// In its first run, the execution may have been marked as unsent. Clearing that mark after the send changes the
-	// ETag, so the event may carry the ETag from before.
+	// ETag, which makes the event's ETag outdated. Change.Marked lets the write succeed in that case.
 	marked := o.marksAllowed() && current.Execution.Run == 1
 	var err error
 	for range maxConflicts {

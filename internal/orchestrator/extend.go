@@ -31,20 +31,20 @@ func (o *Orchestrator) ScheduleOf(e execution.Execution, fleet registry.Fleet, s
 
 // extendWorkflow retains an execution for as long as its workflow lasts. It also makes the reconciler skip the
 // execution until the workflow's timer is overdue or a signal arrives (orchestrator/E11). The write changes the
-// execution's ETag. After it finishes, an extended execution is retained for longer than others, by up to the
-// length of its wait plus 21 days.
+// execution's ETag. The longer retention still applies after the workflow has finished. It exceeds the usual retention
+// by up to the length of the wait plus 21 days.
 func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	x := execution.Extension{NotAfter: c.NotAfter}
 	if until := c.SuspendedUntil(); until.After(current.At) {
 		x.IdleUntil = until.Add(r.ReconcileAge)
 	}
-	// Always store the first Extension, even if it is empty. It records that the workflow has a claim, so
-	// that a later check can detect a lost claim.
+	// The first time that the workflow is found waiting or in a later round, write even if x changes nothing. The write
+	// sets Extended, which records that the workflow had a claim. A later check can then detect a lost claim.
 	return r.extend(ctx, current, x, !current.Extended && (c.Workflow.Wait != nil || c.Round() > 1))
 }
 
-// maxParentIdle limits how long the reconciler skips a parent whose children sleep. A child's result that failed
-// to reach the parent goes unnoticed for that long.
+// maxParentIdle limits how long the reconciler skips a parent whose children sleep. If a child finishes but the update
+// of its parent fails, the reconciler may take this long to notice.
 const maxParentIdle = 6 * time.Hour
 
 // extendParent makes sure that a parent execution is retained as long as each of the given children. While all
@@ -69,7 +69,8 @@ func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, 
 }
 
 func (r *reconciler) extend(ctx context.Context, current execution.Stored, wanted execution.Extension, always bool) error {
-	// Omit IdleUntil unless the database format is known to allow it. Every sweep then checks the execution.
+	// Omit IdleUntil unless the database format is known to allow it. Without IdleUntil, the reconciler simply checks
+	// the execution every time.
 	if allowed, _ := r.mayIdle(); !allowed {
 		wanted.IdleUntil = time.Time{}
 	}

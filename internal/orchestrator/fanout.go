@@ -24,9 +24,9 @@ func (o *Orchestrator) fanOut(ctx context.Context, parent execution.Execution, e
 	})
 }
 
-// startChild creates a child's execution and sends its task. The child's outbox entry was stored with the parent, and
-// the child needs no second one, so it costs no more than any other execution. A concurrent cancel tries to create the
-// child as CANCELLED, and the first create wins.
+// startChild creates a child's execution and sends its task. It writes no outbox entry, because the child's entry was
+// stored with the parent. A child therefore costs no more than any other execution. A concurrent cancel tries to create
+// the child as CANCELLED, and the first create wins.
 func (o *Orchestrator) startChild(ctx context.Context, parent execution.Execution, entry execution.Entry) error {
 	if parent.Status == execution.Cancelled {
 		if err := o.cancelChild(ctx, parent, entry.Child, parent.CancelledBy()); err != nil {

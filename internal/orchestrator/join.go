@@ -107,10 +107,10 @@ func (o *Orchestrator) updateParent(ctx context.Context, current execution.Store
 	return fmt.Errorf("update parent execution %s: gave up after %d write conflicts: %w", id, maxAttempts, message.ErrTransient)
 }
 
-// writeParent stores a change to a parent execution. With more than execution.GroupSize children, their results
-// are also stored in separate documents that the parent's ETag does not cover. If those results may change the
-// parent's status, writeParent returns the parent, and the caller must call conclude with it. Otherwise it
-// returns zero.
+// writeParent stores a change to a parent execution. A parent with more than execution.GroupSize children also stores
+// their results in separate "group documents", which its ETag does not cover. So its status may need another check
+// after the write. writeParent then returns the parent, which the caller must pass to conclude. Otherwise it returns a
+// zero Stored.
 func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored, change execution.Change, d execution.Decision) (execution.Stored, error) {
 	id, grouped := current.Execution.ExecutionID, len(current.Execution.Children) > execution.GroupSize
 	if j := change.Joined; j != nil && grouped && current.Execution.Children[j.Index].Unreported() {
@@ -121,8 +121,8 @@ func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored
 	}
 	_, err := o.Store.Change(ctx, id, change, current.ETag)
 	if err == nil && grouped && d == execution.Record {
-		// Read the parent again. Since the last read, a sibling may have stored its result in a group document without
-		// seeing this write.
+		// Read the parent again. Another child may have just stored its result in a separate group document. If neither
+		// child saw the other's result, neither would finish the parent.
 		return o.Store.LoadState(ctx, id)
 	}
 	if err == nil && change.Finishes() {

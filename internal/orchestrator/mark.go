@@ -17,8 +17,8 @@ import (
 // for nothing, so Submit marks the execution itself as unsent (O9). A mark ends in one of
 // three ways:
 //
-//	the task finishes          the transition ends the mark, at no cost
-//	it was sent, and waits     the sender clears the mark before any relay considers it
+//	the task finishes          the write that finishes the execution also ends the mark, at no extra cost
+//	it was sent, and waits     the sender clears the mark before a relay would send the task again
 //	it may not have been sent  the mark is exchanged for an outbox entry
 
 // markLookBack is how far a search for executions marked as unsent overlaps the previous search, to allow for clock

@@ -68,8 +68,8 @@ func TestMark_PromptTaskCostsTwoWrites(t *testing.T) {
 	}
 }
 
-// Once a replica has found that another replica finished a task that it sent, it reads each execution before
-// clearing the "unsent" mark. If the task has finished, the replica skips that write (orchestrator/O9).
+// Replica A sends a task, and later finds that replica B has finished the execution. A then reads the next execution
+// before clearing its "unsent" mark, and skips that write if the execution has finished too (orchestrator/O9).
 func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		sender, other := c.Replica(), c.Replica()
@@ -115,7 +115,8 @@ func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) {
 }
 
 // If an event's ETag is wrong, the orchestrator must read the execution before it applies the event (execution/E1).
-// Here the execution is a parent whose status and run fit the event, so only the ETag keeps it from finishing.
+// Here a completion event names a fan-out's parent, which it must not complete. The status and run match the event, so
+// only the ETag check prevents that.
 func TestMark_EventWithAnotherETagIsDecidedFromARead(t *testing.T) {
 	for _, etag := range []string{`"00000000-0000-0000-0000-000000000000"`, `' OR true OR '`, `"0\"`} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -142,7 +143,7 @@ func TestMark_BacklogIsSentOnce(t *testing.T) {
 		if !a.Load(fmt.Sprint("e", backlog-1)).Marked() || a.Load("e0").Marked() {
 			t.Error("want a mark on the newest execution, and none on the oldest")
 		}
-		stop() // a shutdown clears the "unsent" marks of the tasks that it has sent
+		stop() // at shutdown, replica a clears the "unsent" marks of the tasks that it has sent
 		a.Create("last")
 		time.Sleep(5 * time.Minute)
 		if sends(a) != backlog+1 || sends(b) != 0 {
@@ -274,8 +275,7 @@ func TestMark_AppliesOnlyToItsRun(t *testing.T) {
 	})
 }
 
-// Clearing an execution's mark that its task is unsent does not invalidate the ETag that an API caller
-// holds (orchestrator/O9).
+// The ETag that an API caller holds stays valid when the execution's "unsent" mark is cleared (orchestrator/O9).
 func TestMark_ClearingKeepsTheCallersETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		startRelay(env)

@@ -119,8 +119,9 @@ func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 	}
 }
 
-// relayNotice publishes an outbox entry that announces the end of an execution. An entry in LaneCancels is not
-// published yet: relayNotice records the cancel in the claims, and then moves the entry to LaneNotifications.
+// relayNotice publishes an outbox entry that announces the end of an execution. If the entry is for an unfinished
+// cancel (LaneCancels), relayNotice first records the cancel in the claims. It then makes the entry an ordinary
+// notification (LaneNotifications), which is published later.
 func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, entry execution.Entry) error {
 	if entry.Lane() != execution.LaneCancels {
 		return o.publishNotice(ctx, entry, subjectOf(e))
@@ -173,8 +174,8 @@ func notification(entry execution.Entry, subject *noticeSubject) (message.Messag
 		Status: n.Status, Run: entry.Run, EndedAt: n.EndedAt,
 	}
 	if f.Type == execution.TypeOrchestration {
-		// For a parent, an older orchestrator stored the last child's run in the entry, which may exceed the
-		// parent's run.
+		// Report at most the parent's own run. An older orchestrator stored the last child's run in a parent's entry,
+		// and that number may be higher.
 		f.Run = min(f.Run, subject.run)
 	}
 	if n.Result != nil {

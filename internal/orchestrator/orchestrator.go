@@ -112,7 +112,8 @@ func needsRead(err error) bool {
 	return errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrNotFound)
 }
 
-// errNotReplicated is returned for a 404 that the primary replica has not confirmed, since other replicas may lag.
+// errNotReplicated is returned for a 404 that may come from a lagging Cosmos DB replica. Only a 404 from the primary
+// replica proves that an execution does not exist.
 var errNotReplicated = fmt.Errorf("%w: the execution does not exist or has not replicated yet", message.ErrTransient)
 
 const (

@@ -8,9 +8,9 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// maxOwnMarks limits how many executions one process may have marked as unsent, which is a cheaper alternative to an
-// outbox entry. Every mark must be cleared in time, and every mark left by a crash causes a duplicate send. Tasks
-// beyond the limit get outbox entries.
+// maxOwnMarks limits how many executions one process may have marked as unsent. Further tasks get outbox entries, which
+// cost more than a mark. The limit is needed because the relay resends every task whose mark is not cleared within
+// -relay-age, as happens after a crash.
 const maxOwnMarks = 5000
 
 // ownMarks tracks the executions that this process has marked as unsent, and that may still have the mark. If the
@@ -20,7 +20,9 @@ type ownMarks struct {
 	isOpen bool
 	byID   map[string]ownMark
 
-	endedElsewhere atomic.Bool // the last mark that this process tried to clear was already gone
+	// endedElsewhere is set if the last mark that this process tried to clear was already gone. The next mark is then
+	// probably gone too, so clearIfRunning reads the execution before it writes.
+	endedElsewhere atomic.Bool
 }
 
 type ownMark struct {
@@ -50,8 +52,9 @@ func (m *ownMarks) close() (sent []execution.Mark) {
 	return sent
 }
 
-// reserve notes that an execution will be marked as unsent, or returns false if it must get an outbox entry
-// instead. Call it before the send, because the task may finish before the send returns.
+// reserve notes that an execution will be marked as unsent, or returns false if it must get an outbox entry instead.
+// Call it before sending the task. The task may finish before the send returns, and Orchestrator.Finished must then
+// find the note in order to remove it.
 func (m *ownMarks) reserve(id string, due time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -79,7 +79,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 type reconciler struct {
 	*Orchestrator
 	cost   delivery.RequestUnits
-	paidAt time.Time // the request units spent so far are within the ReconcileRU rate from this time on
+	paidAt time.Time // when a budget of ReconcileRU per second will have paid for all request units spent so far
 
 	nextDeadLetter   int64          // the sequence number from which to continue reading the dead-letter queue
 	deadLetterSweeps int            // how many sweeps of the dead letters have finished
@@ -113,8 +113,9 @@ func paced[T any](ctx context.Context, r *reconciler, check func(context.Context
 	return check(ctx, item)
 }
 
-// sweepDeadLetters checks one page of the dead-letter queue. Every sweep starts at the head of the queue. A message
-// keeps its sequence number when it is dead-lettered, so a new dead letter can appear among those already checked.
+// sweepDeadLetters checks one page of the dead-letter queue. A message keeps its sequence number when it is
+// dead-lettered, so a new dead letter can appear among those already checked. That is why every sweep starts again at
+// the head of the queue.
 func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error) {
 	page, err := r.DeadLetters.Browse(ctx, r.nextDeadLetter, deadLetterPage)
 	if err != nil {

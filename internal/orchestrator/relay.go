@@ -15,9 +15,9 @@ import (
 	"oneeffect/internal/relay"
 )
 
-// minBacklog is the smallest number of waiting outbox entries at which the relay reserves each entry before
-// sending it, so that replicas share the work. With fewer entries, an occasional duplicate is cheaper than the
-// extra write.
+// minBacklog is the number of waiting outbox entries from which replicas share the work. A relay then reserves each
+// entry before sending it, by a write that makes other relays skip the entry. With fewer entries, an occasional
+// duplicate message is cheaper than that write.
 const minBacklog = 4
 
 // Relay publishes notifications, and sends what a crash or an outage left in the outbox, until ctx is cancelled.

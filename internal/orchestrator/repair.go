@@ -24,7 +24,9 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	}
 	switch {
 	case len(e.Children) > 0, message.SameSpelling(e.Payload, req.Payload):
-		return decideReplay(r, by, req) // decideReplay rejects an execution that has children, and recognises a repair that was already made.
+		// Treat both cases as a plain replay. decideReplay rejects an execution that has children. If the execution
+		// already has this payload, the request may repeat an earlier repair, which decideReplay recognises.
+		return decideReplay(r, by, req)
 	case e.Status != execution.Failed:
 		return execution.Change{}, execution.Refusal, fmt.Errorf("it is %s with another payload, not FAILED", e.Status)
 	case r.Claim != nil && e.HadRequest(request, "") && r.Claim.Matches(e.Type, req.Payload) && !r.Claim.Matches(e.Type, e.Payload):
@@ -54,9 +56,9 @@ func (o *Orchestrator) checkRepaired(e execution.Execution, payload jsontext.Val
 	return request, o.sendable(e, runEntry(e.ExecutionID, e.Run+1))
 }
 
-// signalsFrom returns the first run whose signals the workflow may consume. Signals sent before an operator
-// replaced the payload (a repair) are withheld, even if no worker has stored the repair yet. If e is FAILED and
-// can be repaired, the result assumes that it is repaired now. c may be nil.
+// signalsFrom returns the first run whose signals the workflow may consume. Signals sent before an operator replaced
+// the payload (a repair) are withheld, even if no worker has stored the repair yet. If e is FAILED and can be repaired,
+// the result is the run that a repair would start. c may be nil.
 func signalsFrom(e execution.Execution, c *claim.Claim) int {
 	switch {
 	case c != nil && c.Repairable() != nil:

@@ -103,9 +103,9 @@ func (o *Orchestrator) ReplayRecord(ctx context.Context, e execution.Execution, 
 	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), ParentCancelled: barred, Delay: delay, Now: now}, err
 }
 
-// barredByCancel reports whether e is a FAILED child that must not run again, because its parent was cancelled
-// (E8). c is its claim, or nil. The claim alone cannot tell: it does not record a cancel that is still in
-// progress, or that an older orchestrator carried out.
+// barredByCancel reports whether e is a FAILED child that must not run again, because its parent was cancelled (E8). c
+// is e's claim, or nil. If c records no cancel, the parent is checked too: the cancel may still be in progress, or may
+// come from an older orchestrator that did not record it in the claim.
 func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution, c *claim.Claim) (bool, error) {
 	if e.Status != execution.Failed || e.ParentID == "" {
 		return false, nil

@@ -50,8 +50,8 @@ func wantBody(t *testing.T, env *apitest.Env, path string, parts ...string) {
 	}
 }
 
-// No child of a cancelled parent runs again (orchestrator/E8). Its dead letter's verdict predicts that, so a
-// bulk replay skips it (deadletter/O4, O6).
+// No child of a cancelled parent runs again (orchestrator/E8). The verdict on the child's dead letter shows that a
+// replay would be rejected, so a bulk replay skips the child (deadletter/O4, O6).
 func TestReplay_RejectsChildOfCancelledParent(t *testing.T) {
 	for name, cancel := range map[string]func(*testing.T, *apitest.Env){
 		"claims marked": func(t *testing.T, env *apitest.Env) { cancelExecution(t, env, "82f3") },
@@ -143,7 +143,9 @@ func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) {
 
 // A parent's status follows a replayed child (execution/E9), and each final state is published (orchestrator/O5).
 func TestParent_FollowsReplayedChild(t *testing.T) {
-	for _, size := range []int{2, 25} { // With 25 children, the last child's first result is stored outside the parent's document.
+	// A large fan-out stores its children's first results in several documents. With 25 children, the last child's
+	// result is outside the parent's document.
+	for _, size := range []int{2, 25} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				var topic apitest.Recorder
@@ -222,8 +224,9 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) {
 	}
 }
 
-// A replayed child finishes together with a sibling whose result is in a separate group document. Neither sees
-// the other's result before it writes. The parent must still finish (execution/E9).
+// A large fan-out stores its children's results in several documents. Here a replayed child and a sibling finish at the
+// same time, and write to different documents. Neither sees the other's result before it writes. The parent must still
+// finish (execution/E9).
 func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(21)

@@ -37,7 +37,7 @@ type resolving struct {
 
 	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too
 
-	repairable bool           // a repair could still replace the payload, so execution.BarRepair must forbid that first
+	repairable bool           // the claim allows a repair, so execution.BarRepair must be stored before the claim is written
 	barred     execution.ETag // the execution's ETag after the write that forbids a repair of its payload
 }
 
@@ -158,7 +158,8 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	case c.Status != claim.StatusCompleted:
 		return r.Store.Change(ctx, id, *change, current.ETag)
 	}
-	// A later run may have completed the claim since the execution was read. Do not count that as this resolve's work.
+	// A later run may have completed the claim since the execution was read. r.completed stays false in that case, so
+	// that resolving.run does not retry with the check of the caller's ETag switched off.
 	r.completed = c.Run <= current.Execution.Run
 	// Use the claim's result, not the operator's. A worker may have completed the claim after all, and its result
 	// must not change (claim/C2).

@@ -164,7 +164,8 @@ func TestResolve_ClaimWithoutAPlan(t *testing.T) {
 	}
 }
 
-// A resolve records its step (orchestrator/E7) even if the task may not run again, as after its parent's cancel (E8).
+// A resolve records the step as applied (orchestrator/E7) even if the remaining steps can no longer run, for example
+// because the task's parent was cancelled (E8).
 func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) {
 	for why, prepare := range map[string]func(*testing.T, *apitest.Env) string{
 		"past its notAfter": func(t *testing.T, env *apitest.Env) string {

@@ -25,8 +25,9 @@ type seen struct {
 	order   []string                    // the executions, oldest first
 }
 
-// record adds in-memory timeline entries for facts that the execution's stored history omits: that the event reports
-// a claim write rejected after a takeover, or that the event did not change the execution.
+// record adds up to two in-memory timeline entries for an event. It adds one if the event reports that a worker's claim
+// write was rejected after a takeover, and one if the event did not change the execution. The stored history has
+// neither.
 func (s *seen) record(event message.Event, decision execution.Decision, status execution.Status, now time.Time) {
 	if fence := event.Fenced(); fence > 0 {
 		s.add(event.ExecutionID(), diagram.Moment{At: now, Source: diagram.Seen, What: diagram.Refused, Run: event.Run(), Fence: fence, Detail: event.Type()})

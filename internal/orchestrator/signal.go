@@ -156,8 +156,9 @@ func cannotSignal(id string, why error) error {
 	return Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, why)}
 }
 
-// checkRepeat compares s with an earlier signal that has the same idempotency key. It rejects s if the values
-// differ, or if the earlier signal was sent before the payload was repaired. earlier may be the stored copy of s itself.
+// checkRepeat compares s with an earlier signal that has the same idempotency key. It rejects s if the values differ,
+// or if the earlier signal was sent before the payload was repaired. The earlier signal may also be the stored copy of
+// s itself.
 func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signal) error {
 	if e.Status == execution.Running && earlier.Run < min(s.Run, signalsFrom(e, c)) {
 		return Rejection{WrongState, fmt.Sprintf("signal %q with this key was sent before the payload was repaired: if it also applies to the new payload, send it with another key", s.Name)}

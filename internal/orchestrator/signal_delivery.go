@@ -47,10 +47,10 @@ func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stor
 	return rejection == nil, err
 }
 
-// endIdleTime clears IdleUntil after a signal has waited long in the outbox. Meanwhile the reconciler may have
-// read the claim without the signal, and decided to skip the workflow. It would then not notice if the wake-up
-// message, or the message that ends the next wait, is lost. The write also changes the ETag, so that a check in
-// progress cannot set IdleUntil.
+// endIdleTime clears IdleUntil, the time until which the reconciler skips the execution, if a signal has waited long in
+// the outbox. During that wait, the reconciler may have read the claim without the signal, and set IdleUntil. It would
+// then not notice the loss of the wake-up, or of the message that ends the next wait. The write also changes the ETag,
+// so that a reconciler's check that is still running cannot set IdleUntil again.
 func (o *Orchestrator) endIdleTime(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	if outboxAge(entry, current) < o.ReconcileAge/2 || current.Execution.Status != execution.Running {
 		return nil
@@ -58,8 +58,8 @@ func (o *Orchestrator) endIdleTime(ctx context.Context, current execution.Stored
 	return o.Store.EndIdleTime(ctx, entry.ExecutionID)
 }
 
-// storeSignal writes a signal to the claim, and returns the claim or nil. The error is nil only if the claim has
-// the signal. A FAILED execution keeps the signal for its replay.
+// storeSignal writes a signal to the claim. It returns the claim, or nil if none could be read. The error is nil only
+// if the claim has the signal. The signal is stored for a FAILED execution too, so that a replay can read it.
 func (o *Orchestrator) storeSignal(ctx context.Context, e execution.Execution, s journal.Signal) (c *claim.Claim, err error) {
 	why := fmt.Errorf("it is %s, so no workflow would read the signal: check the id", e.Status)
 	if e.Status == execution.Completed || e.Status == execution.Cancelled {
@@ -73,7 +73,9 @@ func (o *Orchestrator) storeSignal(ctx context.Context, e execution.Execution, s
 	case stored == nil:
 		return c, cannotSignal(e.ExecutionID, why)
 	default:
-		return c, checkRepeat(e, c, *stored, s) // The stored signal may come from an earlier request with the same key, which a stale read did not show.
+		// The stored signal may come from an earlier request with the same key, which a stale read did not show. So
+		// check that it agrees with s.
+		return c, checkRepeat(e, c, *stored, s)
 	}
 }
 

@@ -49,8 +49,8 @@ func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
 func TestCost_PayloadsAndFanOuts(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
-		// Until the relay runs, a single task gets an outbox entry instead of an unsent mark. The children of a fan-out
-		// always get one, so this is the cost to compare them with.
+		// Measure a single task with an outbox entry, to compare it with a fan-out's children, which always have one.
+		// Do so before the relay starts: from then on, a single task is only marked as unsent, and gets no entry.
 		withEntry := costOf(c, env, taskOfSize(10_000))
 		startRelay(env)
 		small, medium, large := costOf(c, env, taskOfSize(10)), costOf(c, env, taskOfSize(10_000)), costOf(c, env, taskOfSize(200<<10))
@@ -61,7 +61,7 @@ func TestCost_PayloadsAndFanOuts(t *testing.T) {
 			env.Deliver(apitest.Completion("waiting", etag, "sha256:one"), 1)
 		})
 		t.Logf("RU: small %.1f, small and waiting %.1f, 10 KB %.1f, 200 KB %.1f, fan-out of 90 x 10 KB %.0f", small, waiting, medium, large, fanOut)
-		const worker = 15 // RU for a claim's create and replace, the same for a child and a single task
+		const worker = 15 // the RU that a worker spends on any task, to create and replace its claim
 		if small > 16 || waiting > 26.5 || large > 115 || fanOut+90*worker > 1.5*90*(withEntry+worker) {
 			t.Error("want at most 16 RU, 26.5 RU after a wait, 115 RU at 200 KB, and 1.5 times the single tasks with an outbox entry")
 		}

@@ -140,7 +140,8 @@ func (o *Orchestrator) sendable(e execution.Execution, entry execution.Entry) er
 	if len(e.Payload)+maxEnvelope <= o.MaxMessage {
 		return nil
 	}
-	// Measure the message with a placeholder that is longer than any real ETag.
+	// The message will contain the execution's ETag, which is not known yet. Measure it with a dummy that is longer
+	// than any real ETag.
 	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64)))
 	if err != nil {
 		return Rejection{InvalidTask, err.Error()}

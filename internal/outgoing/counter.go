@@ -21,8 +21,8 @@ type counter struct {
 
 type counts struct {
 	Committed int64 `json:"committed"`
-	// Sent is a lower limit on the number of commits whose messages have all been sent. Too low a value only
-	// causes an unnecessary query.
+	// Sent is a lower limit on the number of commits whose messages have all been sent. If it is too low, the only harm
+	// is that the next commit needlessly queries for unsent entries.
 	Sent int64 `json:"sent"`
 }
 

@@ -22,9 +22,9 @@ func CheckPartitionKey(key string) error {
 	return nil
 }
 
-// inPartition returns a context that sets an escaped partition key header, if the SDK would send key as invalid
-// JSON. Outbox entries can exist under such keys, because release 0.3.0 stored them if the server accepted the
-// key.
+// inPartition works around a partition key that the SDK would send as invalid JSON. For such a key, it returns a
+// context that sets a correctly escaped partition key header. Although CheckPartitionKey rejects these keys, release
+// 0.3.0 stored outbox entries under them if the server accepted them.
 func inPartition(ctx context.Context, key string) context.Context {
 	if CheckPartitionKey(key) == nil {
 		return ctx

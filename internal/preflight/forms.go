@@ -107,14 +107,15 @@ func patchForm(name string, send patchSender, condition string) func(context.Con
 		patch.AppendAdd("/slots/-", 5)
 		patched, err := send(p, ctx, patch, &etag)
 		if code, _ := status(azcosmos.ItemResponse{}, err); condition != "" && (unsupported(code) || code == http.StatusPreconditionFailed) {
-			// Report that oneeffect falls back to a patch with If-Match in place of the condition. Another probe checks
-			// that patch.
+			// Cosmos DB did not accept the patch's condition. Report that oneeffect will use If-Match instead. Another
+			// probe checks that patches with If-Match work.
 			err = conditionRejected(code)
 		}
 		if err != nil {
 			return "", false, err
 		}
-		// The field "old" would sort between "number" and "origin", so this also checks that it was removed.
+		// hasFields sorts the fields by name. If the field "old" had not been removed, it would appear between "number"
+		// and "origin", and the first fragment would not match.
 		applied := hasFields(patched, `"new":1,"number":2,"origin":{"run":2}`, `"slots":[3,{"run":4},5]`)
 		late.AppendSet("/number", 9)
 		_, err = send(p, ctx, late, unchanged)

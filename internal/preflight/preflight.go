@@ -51,7 +51,7 @@ type Verdict struct {
 	Holds    bool   `json:"holds"`
 
 	NotChecked bool `json:"notChecked,omitzero"` // the probe did not run; see Options.Standalone and Optional
-	Optional   bool `json:"-"`                   // the probe cannot run with Options.Queue, so it neither passes nor fails
+	Optional   bool `json:"-"`                   // the probe needs a temporary topic, but Options.Queue is set; it neither passes nor fails
 	Fallback   bool `json:"fallback,omitzero"`   // the request was rejected, but Holds is true because oneeffect has a fallback
 
 	Unavailable string `json:"-"` // the cause and the fix, if the endpoint was too busy or unreachable for a result
@@ -63,7 +63,8 @@ type probe[on any] struct {
 	ask                            func(ctx context.Context, endpoint on) (seen string, holds bool, err error)
 }
 
-// errFallback marks a rejected request that oneeffect can replace with a simpler one, so its probe passes (preflight/F6).
+// errFallback reports that a probe's request was rejected, but that oneeffect can use a simpler request instead. The
+// probe still passes (preflight/F6).
 var errFallback = errors.New("fallback")
 
 // limit is the timeout of one probe (preflight/F4).

@@ -25,8 +25,8 @@ func TestRun_NamesThrottling(t *testing.T) {
 	}
 }
 
-// If the peek beyond the last message is throttled, its probe fails and names throttling (preflight/F1). It must not
-// pass as a rejected request for which oneeffect has a fallback (preflight/F6).
+// One probe peeks beyond the last message. It passes even if Service Bus rejects that peek, because oneeffect has a
+// fallback (preflight/F6). If the peek is throttled, however, the probe must fail and name throttling (preflight/F1).
 func TestRun_ThrottledEndPeekIsNoFallback(t *testing.T) {
 	end := control.Match{Service: "servicebus", Operation: "peek", Body: map[string]any{"/from-sequence-number": servicebus.LastSequence}}
 	wantUnavailable(t, control.Rule{Match: end, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy", Times: 1}, "throttled")

@@ -2,16 +2,16 @@ package receipt
 
 import "slices"
 
-// A repair is an operator's edit of a rejected event. It may move the event to another place (entity and key), where
-// the original's receipt does not guard it, and no transaction spans two partitions. So the repair first writes a
-// mark: a receipt in the original's place that changes nothing and points to the repair's place. If that repair is
-// rejected, the next one marks its place in turn:
+// A repair is an operator's edit of a rejected event. The edit may change the place (entity and key) of the event's
+// receipt. The original and the repair could then both be applied, because no transaction spans two partitions. So the
+// repair first writes a mark: a receipt in the original's place that changes nothing and points to the repair's place.
+// If that repair is rejected too, the next repair writes a mark in the rejected repair's place:
 //
 //	original ──mark──▶ rejected repair ──mark──▶ second repair: applied
 //
-// The original and every repair are recorded at the end of this chain, so only one can be applied (receipt/R13).
-// A rejected event writes nothing, so another event may take its place. The chain then continues
-// under a spare key in the same partition, as it does when it returns to one of its own marks.
+// The original and every repair are recorded at the end of this chain, so only one can be applied (receipt/R13). A
+// rejected event writes nothing, so another event may take its place. A repair may also lead back to a place that the
+// chain has already marked. In both cases, the chain continues under a spare key in the same partition.
 
 // Ref identifies an event: the entity and key under which its receipt is stored, and the digest of its content.
 type Ref struct {
@@ -38,8 +38,8 @@ type Chain struct {
 	Receipt   *Receipt // the receipt that is stored at End, or nil
 	Contested bool     // Receipt belongs to a different event, which the producer sent with the rejected event's key
 
-	origin  Ref   // the value for RepairOf in the chain's next receipt or mark
-	origins []Ref // the RepairOf of each mark
+	origin  Ref   // the original event, which the chain's next receipt or mark names in Receipt.RepairOf
+	origins []Ref // origins[i] is the original event that marks[i] belongs to
 	form    Ref   // the newest edit of the event: the repair that the last mark points to, or the original
 	marks   []Ref // the locations of the marks, which are receipts that point from a rejected event to its repair
 }
@@ -60,11 +60,13 @@ func Follow(original Ref, lookup Lookup) Chain {
 			return c
 		case c.owns(r) && !c.marked(c.End):
 			if r.RepairOf != nil {
-				c.origin = *r.RepairOf // this changes origin only if two originals were edited to the same body
+				// This changes c.origin only if two rejected events were edited to the same body,
+				// and this mark was written for the other event.
+				c.origin = *r.RepairOf
 			}
 			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)
 			c.End, c.form = *r.ReplacedBy, *r.ReplacedBy
-			spare = SpareKey(c.End.Key) + r.W // r.W is the receipt's random nonce, so no other chain has this key
+			spare = SpareKey(c.End.Key) + r.W // r.W is the mark's random nonce, so no other chain has this spare key
 		case c.End.Key == spare, c.marks == nil && (r.RepairOf == nil || r.RepairOf.samePlace(original)):
 			c.Receipt, c.Contested = r, true
 			return c
@@ -90,15 +92,15 @@ const (
 	Unrecorded Status = iota // the event has no receipt, so it can be replayed or repaired
 	KeyTaken                 // another event has a receipt under its key, so it can be repaired but not replayed
 	Recorded                 // a duplicate of the event has a receipt
-	Replaced                 // the event is superseded: its original or another repair has a receipt
+	Replaced                 // another version of the event (the original, or a different repair) has a receipt
 	Contested                // the producer sent another body under the original's key, perhaps a correction
 )
 
-// StatusOf returns the status of a rejected event. edit is nil unless the event is an operator's repair of original.
+// StatusOf returns the status of a rejected event. If the event is an operator's repair, "edit" identifies it, and
+// "original" is the event that it replaces. Otherwise "edit" is nil.
 //
-// A receipt with ReplacedBy set (a mark) only points to a repair, and does not show that the event was recorded. A
-// repair writes the mark first, and may then be rejected. The repair's dead letter may be the only remaining copy of
-// the event.
+// A receipt with ReplacedBy set (a mark) does not count as a record of the event. A repair writes the mark first, and
+// may then be rejected. Nothing has been applied then, and the repair's dead letter may be the only copy of the event.
 func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	form := original
 	if edit != nil {
@@ -113,8 +115,8 @@ func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	case c.Receipt != nil:
 		return Replaced
 	case r == nil, r.ReplacedBy != nil && (edit != nil || r.Digest == form.Digest):
-		// The key has no receipt, or only a mark, which points to a repair. Another event's mark under the key blocks a
-		// replay of the unedited event (KeyTaken, below), but does not block an edited one.
+		// The key has no receipt, or only a mark. A mark never blocks an edited event. It blocks an unedited event only
+		// if it belongs to another event, which gives KeyTaken below.
 		return Unrecorded
 	}
 	return KeyTaken

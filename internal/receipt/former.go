@@ -11,16 +11,15 @@ import (
 // is written for a Former, but if its receipt already exists, the message is not applied again (receipt/R12).
 type Former struct {
 	Event
-	// SameKey decides what a receipt under the former Key means if its content differs from this event's. If true, the
-	// key identifies this event alone, so the receipt is a conflict. If false, the receipt is ignored. It is false, for
-	// example, if an earlier release misread the key, so that unrelated events may share it. A receipt with the same
-	// content makes the message a duplicate in both cases.
+	// SameKey matters only if the receipt under the former Key has different content. (Equal content always means a
+	// duplicate.) If SameKey is true, the key identifies this event alone, so the receipt is a conflict. If it is
+	// false, the receipt is ignored, because unrelated events may share the key, as when an earlier release misread it.
 	SameKey bool
 }
 
-// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies.
-// It reads the item before the receipts. So if another process applies the event under a former key after this
-// search, the item has changed and this call's conditional write fails.
+// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies. Another
+// process may apply the event under a former key just after this search. To detect that, findFormer reads the entity's
+// item first. The other process then changes the item's ETag, and the caller's conditional write fails.
 func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	if len(r.event.Formers) > 0 && r.current == nil {
 		if err := r.item(ctx); err != nil {
@@ -32,7 +31,8 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 		switch {
 		case err != nil:
 			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
-		case !exists, stored.W == r.w: // ignore a receipt that this call wrote: the event's former key may equal its current one
+		// W is the writer's nonce. If a former key equals the present key, this call may find its own receipt: skip it.
+		case !exists, stored.W == r.w:
 		case Classify(stored, f.Event, r.w) == Duplicate:
 			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
 		case f.SameKey: // a conflict, unless a later entry of Formers matches as a duplicate
@@ -43,8 +43,8 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 }
 
 // primaryReceipt asks the primary replica whether e has a receipt and, if so, reads it. An ordinary read could miss the
-// receipt on a lagging replica. That is harmless before creating the receipt, because the create would fail
-// (receipt/R7). But the caller does not create this receipt, so it would never notice the miss.
+// receipt on a lagging replica. Usually such a miss is detected when creating the receipt fails (receipt/R7). But the
+// caller never creates this receipt, so it would not notice.
 func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -65,8 +65,8 @@ func (e Event) presentRef(original Ref) Ref {
 
 // moveChain handles the repair of an event whose key has changed since the event was rejected, as after setting
 // -type-from. Duplicates and later dead letters have only the new key, yet the event may be applied only once
-// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a receipt that only
-// points to the new key.
+// (receipt/R13). So moveChain links the two keys. It follows the receipts from the old key, and appends one that only
+// points to the new key. It writes nothing if the event or a repair is already recorded.
 func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
 	for range maxAttempts {
 		c := Follow(original, func(entity, key string) *Receipt { return r.read(ctx, entity, key) })
@@ -81,8 +81,8 @@ func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d De
 	return Chain{}, errors.New("gave up marking it")
 }
 
-// unmarked filters an event's former identities. It omits those whose receipt only points to a repair in this
-// chain, instead of recording that the event was processed.
+// unmarked returns the formers that have no mark in this chain. A mark is a receipt that only points to a repair, so it
+// does not show that the event was processed.
 func (c Chain) unmarked(formers []Former) []Former {
 	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
 }

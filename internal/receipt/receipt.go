@@ -38,10 +38,10 @@ type Event struct {
 	Entity  string // the partition key of the item that it changes
 	Version int64  // the entity's version after the event, or Unversioned
 	Digest  string // sha256:… over its canonical content
-	Digits  string // distinguishes numbers that Digest rounds to the same value; see message.Digits
-	Delta   int64  // optional: the amount that the event adds; stored so that skipping a stale event can be corrected later
+	Digits  string // distinguishes events that differ only in long decimals, which Digest rounds; see message.Digits
+	Delta   int64  // optional: the amount that the event adds to the item; copied to Receipt.Delta
 	Effect  Effect
-	Formers []Former // older identities under which the event may already have a receipt
+	Formers []Former // the event as earlier releases or settings derived it; a receipt may exist under their keys
 
 	// PresentKey, if set, converts an event key that was derived under an earlier configuration to the key that the
 	// current configuration derives. It leaves other keys unchanged.
@@ -60,7 +60,7 @@ type Outgoing struct {
 	AMQP   []byte
 
 	Session string // the SessionId, if any
-	Ordered bool   // send it after the messages of earlier events; equal for all messages of one event
+	Ordered bool   // send it after the messages of earlier events; either all of an event's messages set this, or none
 }
 
 // Unversioned is the version of an event whose projection does not use versions. Such an event is never stale.
@@ -83,19 +83,20 @@ type Receipt struct {
 	Version  int64          `json:"version"`
 	Found    int64          `json:"found"`          // the item's previous version, or 0 if there was no item
 	Gap      int64          `json:"gap,omitzero"`   // versions skipped between Found and Version
-	Delta    int64          `json:"delta,omitzero"` // the amount that the event adds, so that a stale event can be corrected
-	W        string         `json:"w"`              // random nonce that identifies the writer
+	Delta    int64          `json:"delta,omitzero"` // the amount to add, which the item lacks if the event was stale
+	W        string         `json:"w"`              // a nonce by which a writer recognises its own receipt
 	Delivery string         `json:"delivery,omitzero"`
 	Trace    string         `json:"trace,omitzero"` // W3C traceparent, if sampled
 	TTL      int            `json:"ttl"`            // seconds
 	Schema   int            `json:"v"`
 	Unknown  jsontext.Value `json:",embed"`
 
-	// These JSON names have a hyphen, so that they cannot collide with a container's partition key field.
+	// A projection's partition key field cannot contain a hyphen, so these JSON names never collide with it.
 	RepairOf   *Ref `json:"repair-of,omitzero"`   // if this event is an operator's repair, the event that it replaces
 	ReplacedBy *Ref `json:"replaced-by,omitzero"` // if set, the event was not applied, and this repair replaces it
 
-	Outgoing []Outgoing `json:"-"` // Outgoing has the messages to send. They are written as separate documents in the receipt's transactional batch.
+	// Outgoing has the messages to send. They are written as separate documents in the receipt's transactional batch.
+	Outgoing []Outgoing `json:"-"`
 }
 
 // ID returns the document ID of an event's receipt. The key is hashed because it may

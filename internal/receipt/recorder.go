@@ -56,12 +56,12 @@ type recording struct {
 	*Recorder
 	event    Event
 	delivery Delivery
-	w        string // nonce: a receipt that has it was written by this call (R6)
+	w        string // a nonce stored in the receipt, by which this call recognises its own write (receipt/R6)
 
 	readReceipt   bool    // the next attempt starts by reading the receipt
-	receiptExists bool    // a write reported that the receipt exists, so a 404 may be replica lag
+	receiptExists bool    // a write found that the receipt exists, so a read that misses it may be out of date
 	current       *Stored // the item, or nil if it must be read
-	synced        bool    // the confirm method has read the latest data, so a rejection is final
+	synced        bool    // the latest data has been read, so if the projection rejects the event, that is final
 	races         int
 
 	itemExists bool // creating the item reported a conflict
@@ -125,10 +125,10 @@ func (r *recording) attempt(ctx context.Context) (Decision, error) {
 	return r.write(ctx)
 }
 
-// checkConflict finds out why a write has conflicted with a document that the next read did not find. If the primary
-// replica has the document, that read came from a lagging replica. If not, checkConflict assumes that the document has
-// just been deleted, and clears *exists. The second time that happens, it concludes that the write violates a unique
-// key of the container, and returns ErrUniqueKey.
+// checkConflict explains a contradiction: a write conflicted with a document, but the next read did not find it. The
+// callback looks for the document on the primary replica. If it is there, the read came from a lagging replica. If not,
+// checkConflict assumes that the document has just been deleted, and sets *exists to false. If that happens twice, it
+// concludes that the write violates a unique key of the container, and returns ErrUniqueKey.
 func (r *recording) checkConflict(ctx context.Context, exists *bool, has func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -179,7 +179,7 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace
 	receipt.RepairOf, receipt.TTL = r.event.repairOf, int(r.Retention/time.Second)
 	if r.event.Version == Unversioned || r.event.repairOf != nil {
-		receipt.TTL = -1 // never expire: only the receipt prevents a second application
+		receipt.TTL = -1 // never expire: only this receipt stops a duplicate from being applied
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -200,9 +200,10 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	return Decision{}, r.writeFailed(err)
 }
 
-// confirm runs the projection's function again on the latest data, after the function has rejected the event. The
-// first run may have seen an outdated item, or an item to which this event was already applied. A rejection writes
-// nothing, so no conflict would reveal either case. The receipt is read after the item, so it is at least as new.
+// confirm runs the projection's function again on the latest data, after the function has rejected the event. The first
+// run may have seen an outdated item, or an item to which this event was already applied. A rejection writes nothing,
+// so no conflict would reveal either case. The receipt is read after the item: if the item already includes this event,
+// the receipt is then certain to be found.
 func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	bounded, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

@@ -9,9 +9,9 @@ import (
 
 const (
 	// releasedStoreTimeout is the -store-timeout that is assumed for a worker whose registration does not state one.
-	// It is the longest default of that flag.
+	// That flag's default depends on other settings, but never exceeds this value.
 	releasedStoreTimeout = 10 * time.Second
-	// clockMargin covers the error of a worker's estimate of the clock of Cosmos DB.
+	// clockMargin is how far a worker's estimate of Cosmos DB's clock is assumed to be off, at most.
 	clockMargin = 3 * time.Second
 )
 
@@ -19,8 +19,8 @@ const (
 const (
 	ActivityRunning  = "running"  // the worker is live, or was killed recently
 	ActivityDraining = "draining" // the worker has stopped receiving, and has not recorded its exit
-	ActivityExited   = "exited"   // the worker has exited or is lost, but one of its writes may still be applied
-	ActivityJoined   = "joined"   // a 0.3.0 worker has started, and may have erased a draining worker's entry
+	ActivityExited   = "exited"   // the worker has exited or stopped renewing, but a write may still be in flight
+	ActivityJoined   = "joined"   // a 0.3.0 worker may have erased a draining worker's registration; see Record.Active
 	ActivityLeased   = "leased"   // a claim whose lease has not expired
 )
 
@@ -34,8 +34,9 @@ type Activity struct {
 }
 
 // quietAt returns the time after which the worker can have no call or write in flight, unless it renews its
-// registration. A worker of release 0.3.0 does not record its exit. Waiting for LiveFor is then enough, because
-// the platform kills a draining worker after two minutes.
+// registration. A worker that has not recorded its exit is assumed to run for LiveFor after it was last seen. That also
+// covers release 0.3.0, which never records an exit: the platform kills a draining worker after two minutes, and
+// LiveFor is longer.
 func (w Worker) quietAt() time.Time {
 	end := w.LastSeen
 	if !w.Exited {
@@ -83,7 +84,8 @@ func (r Record) LiveSince(id string, since, now time.Time) bool {
 }
 
 // MayClaim reports whether a worker that receives from source may hold claims under the given consumer name, which is
-// empty for the orchestrator's tasks. A consumer name that no worker has registered may belong to any source.
+// empty for the orchestrator's tasks. If no worker has registered a non-empty name, the name's source is unknown, so
+// MayClaim returns true.
 func (f Fleet) MayClaim(source, consumer string) bool {
 	uses := func(r Registration) bool { return r.Consumer == consumer }
 	return source == "" || slices.ContainsFunc(f.Of(source), uses) || consumer != "" && !slices.ContainsFunc(f.Everywhere().Registrations, uses)

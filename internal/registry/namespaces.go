@@ -29,9 +29,9 @@ func NamespaceOf(address string) string {
 }
 
 // In returns f with the registrations of other Service Bus namespaces moved to f.Elsewhere. One namespace can have
-// several host names, so a different host name alone proves nothing. A host counts as another namespace only if
-// its workers and those of the given namespace read sources with the same name, but under different consumer
-// names.
+// several host names, so a different host name alone proves nothing. A host counts as another namespace only if its
+// workers use a different consumer name for a source of the same name. For example, they read "orders" as consumer
+// "test", while the workers of the given namespace read "orders" as consumer "prod".
 func (f Fleet) In(namespace string) Fleet {
 	if namespace == "" {
 		return f

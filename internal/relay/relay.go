@@ -36,28 +36,27 @@ type Source[L comparable, E any] interface {
 	// this relay should send the entry.
 	Reserve(ctx context.Context, entry E) bool
 
-	// Send sends an outbox entry and deletes it. waited is the entry's age. A Source that reports ages in
-	// Survey.Oldest need not set it.
+	// Send sends an outbox entry, deletes it and returns its age. The age may be 0 if the Source sets Survey.Oldest.
 	Send(ctx context.Context, entry E) (waited time.Duration, err error)
 }
 
 // Survey is the result of one poll of the outbox for unsent entries.
 type Survey[L comparable] struct {
 	Lanes  []L           // the lanes (independent groups of outbox entries) that have entries to send now
-	Oldest time.Duration // the age of the oldest entry, unless Source.Send returns the ages instead
+	Oldest time.Duration // the age of the oldest entry; may be left 0 if Source.Send returns each entry's age
 }
 
 // Config holds the settings of a relay. Every field is required.
 type Config struct {
 	Poll        backoff.Policy // the time between polls of the outbox; grows while no entry is sent
 	Reservation time.Duration  // how long a reserved outbox entry is hidden from the relays
-	ReserveFrom int            // a pass over the outbox starts to reserve entries once it has read this many
+	ReserveFrom int            // a pass that has read fewer entries than this sends them without Source.Reserve
 	Concurrency int            // the most concurrent sends in one lane (an independent group of entries)
 	MaxLanes    int            // the most lanes (independent groups of entries) that are processed at once
 	Log         *slog.Logger
 
 	// ReportAge receives the age of the oldest outbox entry, or 0, after each poll and each pass over the entries.
-	// While the outbox cannot be read, an entry may be waiting, so the age grows from its last value.
+	// While the outbox cannot be read, the relay assumes that an entry is waiting, so the reported age keeps growing.
 	ReportAge func(context.Context, time.Duration)
 }
 
@@ -77,7 +76,7 @@ type relay[L comparable, E any] struct {
 // lane is the relay's state for one group of outbox entries. It lasts from one round (a pass over the group's
 // entries) to the next.
 type lane struct {
-	running, again bool // again means that a poll found entries while a round was running
+	running, again bool // again requests another round, because a poll found entries during the running one
 	cursor         string
 	oldest         time.Duration
 	oldestAt       time.Time // when oldest was set
@@ -141,8 +140,8 @@ func (r *relay[L, E]) startRounds(ctx context.Context, survey Survey[L]) {
 	r.reportAge(ctx)
 }
 
-// mayHide reports whether a group of outbox entries that looks empty may still have some. Entries that a recent
-// failed pass has reserved stay hidden until their reservation expires.
+// mayHide reports whether a lane that looks empty may still have entries. That is possible soon after a failed send,
+// because the unsent entry stays reserved, and so hidden from polls, until its reservation expires.
 func (r *relay[L, E]) mayHide(l *lane) bool { return time.Since(l.failedAt) < r.Reservation }
 
 func (r *relay[L, E]) runLane(ctx context.Context, name L, l *lane) {
@@ -164,7 +163,8 @@ func (r *relay[L, E]) finishRound(ctx context.Context, l *lane, result *round) (
 	if result.failed > 0 {
 		l.failedAt = time.Now()
 	}
-	if result.err != nil && result.sent == 0 && result.oldest == 0 { // If the round failed before it found the age of the oldest entry, extrapolate from the last known age.
+	if result.err != nil && result.sent == 0 && result.oldest == 0 {
+		// The round failed before it found the age of the oldest entry, so extrapolate from the last known age.
 		result.oldest = l.oldest + time.Since(l.oldestAt)
 	}
 	if result.oldest > 0 || !r.mayHide(l) {

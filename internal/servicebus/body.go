@@ -33,7 +33,7 @@ func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 		}
 	}
 	text, err := content.FromAMQP(v)
-	if errors.Is(err, content.ErrUnknownAMQPType) { // a limit of oneeffect, so the error does not blame the producer
+	if errors.Is(err, content.ErrUnknownAMQPType) { // oneeffect lacks support, so do not advise correcting the producer
 		return nil, err
 	}
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// withBudget runs a test on a Standard namespace that has dead letters. credits is how many of the tier's
-// throttling credits the client assumes the namespace has per second.
+// withBudget runs a test on a Standard namespace that has dead letters. The client assumes that the namespace has the
+// given number of throttling credits per second.
 func withBudget(t *testing.T, credits, deadLetters int, lock time.Duration, test func(*testing.T, *fixture.Fixture, *Client)) {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Standard: true, NoDatabase: true}
@@ -76,8 +76,9 @@ func TestResubmit_InterruptEndsOnlyTheRepeats(t *testing.T) {
 	})
 }
 
-// The client limits commands to 20 throttling credits a second here. At that rate, reaching the 300th dead letter would
-// take longer than the 10-second lock. The removal must speed up instead of losing its locks.
+// An operator's command may spend a fifth of the throttling credits, here 20 of 100 a second. At that rate, reaching
+// the 300th dead letter would take longer than the 10-second lock. The removal must speed up instead of losing its
+// locks.
 func TestBudget_RemovalFinishesWithinItsLocks(t *testing.T) {
 	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, f *fixture.Fixture, c *Client) {
 		last, err := c.DeadLetters("tasks").Browse(t.Context(), 300, 1)

@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// All telemetry names are in this file, because the messaging conventions (semconv v1.43) are
-// not stable yet.
+// OpenTelemetry's messaging conventions (semconv v1.43) are not stable yet. All telemetry names are in this file, so
+// that they can be updated in one place.
 
 // Properties that carry the trace context. Older Azure SDKs and the portal read Diagnostic-Id,
 // which has the same value as traceparent.

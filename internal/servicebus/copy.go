@@ -17,10 +17,10 @@ var brokerAnnotations = []string{
 	"x-opt-locked-until", "x-opt-message-state", "x-opt-deadletter-source", "x-opt-partition-id",
 }
 
-// copyOf returns a received message as its producer sent it, for a scheduled retry or a replay (S12). It has a new
-// MessageId, to pass duplicate detection, and no time to live, because Service Bus may drop an expired message. It
-// omits the delivery annotations, which apply to one hop only. The caller may change the copy's annotations and
-// application properties.
+// copyOf returns a received message as its producer sent it, for a scheduled retry or a replay (servicebus/S12).
+// The copy has a new MessageId, so that it passes duplicate detection. It has no time to live, because Service Bus may
+// drop an expired message. It omits the delivery annotations, which apply to one hop only. The caller may change the
+// copy's annotations and application properties.
 //
 // Every value keeps its AMQP type, but the order of a map's entries and the width of a number's
 // encoding may change. A message without a body gets a null value.
@@ -65,8 +65,9 @@ func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnot
 	return out
 }
 
-// copyValue returns a copy of v that go-amqp encodes as v was received. Stand-ins, the strings that replace values
-// that go-amqp cannot decode, are left for amqpfilter to restore.
+// copyValue returns a copy of v that keeps its original AMQP type when go-amqp encodes it. Package amqpfilter replaces
+// the values that go-amqp cannot decode with placeholder strings. Those are copied unchanged, and amqpfilter restores
+// the values when the copy is sent.
 func copyValue(v any) any {
 	switch v := v.(type) {
 	case nil:

@@ -52,7 +52,8 @@ func (c *Client) checkNotForwarding(ctx context.Context, entity string) error {
 	if err := itself.withReceiver(ctx, func(sdk *sdkReceiver) error { return attachForCommand(ctx, sdk) }); errors.Is(err, delivery.ErrDeadLettersForwarded) {
 		return fmt.Errorf("%w: %w", message.ErrRefused, delivery.ErrForwarded)
 	}
-	return nil // Other errors, such as the one for a queue that requires sessions, do not affect reading the dead letters.
+	// Ignore any other attach error, such as "requires sessions". It does not prevent reading the dead letters.
+	return nil
 }
 
 func (c *Client) settings(ctx context.Context, entity string) (Entity, error) {

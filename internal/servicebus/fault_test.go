@@ -190,7 +190,7 @@ func TestSettle_SurvivesLostConnection(t *testing.T) {
 		within time.Duration
 	}{
 		"a receive call notices":  {2, time.Second},
-		"no receive call notices": {1, 5 * time.Second}, // well within the settlement timeout of 10 s
+		"no receive call notices": {1, 5 * time.Second}, // 5 s is well below the settlement timeout of 10 s
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -245,14 +245,15 @@ func TestSettle_SurvivesLostResponse(t *testing.T) {
 	})
 }
 
-// A throttled settlement is repeated by lock token, after a lock renewal. Here that renewal loses its link.
+// After a throttled settlement, the receiver renews the lock and then settles again by lock token. In this test, the
+// link closes during that renewal.
 // Invariant servicebus/S3: a settlement whose link closes is repeated.
 // Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
 func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		defer w.run(w.receiver(), complete)()
-		// Test two faults. After a detach, the SDK keeps waiting until the call's deadline. After a dropped
-		// connection, it reports the loss only once it has used up its retries.
+		// Close the link in two ways, which the SDK treats differently. After a detach, it keeps waiting until the
+		// call's deadline. After a dropped connection, it reports the loss only once it has used up its retries.
 		for i, rule := range []control.Rule{{Do: "detach", Condition: "amqp:link:detach-forced", Times: 1}, {Do: "drop", Times: 5}} {
 			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}, Times: 1})
 			rule.Match.Operation = "renew-lock"

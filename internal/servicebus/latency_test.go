@@ -20,7 +20,9 @@ func (w *world) runRemote(roundTrip time.Duration, r Receiver, handle Handle) (s
 	w.wrap, r.Client = line.Wrap, w.dial("remote")
 	stopReceiver := w.run(r, handle)
 	return func() {
-		line.Set(0) // the SDK closes links under a mutex, and latency there would stall virtual time
+		// Remove the latency first. The SDK holds a mutex while it closes a link, and virtual time cannot advance while
+		// another goroutine waits for that mutex.
+		line.Set(0)
 		time.Sleep(time.Second)
 		stopReceiver()
 	}

@@ -28,8 +28,8 @@ func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) {
 	})
 }
 
-// The SDK must not enter a busy loop if a link is detached before its first message. A link gets no messages while
-// Receiver.Gate blocks, for example.
+// The SDK must not enter a busy loop if a link is detached before its first message. A link can stay without a message
+// for long, for example while Receiver.Gate keeps the worker from receiving.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
 func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
@@ -49,8 +49,8 @@ func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 	})
 }
 
-// The receiver recovers even if amqpfilter does not hide the error conditions that make the SDK spin. The test runs
-// in real time, because the SDK spins until its link is replaced.
+// Some AMQP error conditions put the SDK in a busy loop, so package amqpfilter hides them. The receiver must recover
+// even without that filter. The test runs in real time, because the SDK spins until its link is replaced.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
 func TestRecovery_DoesNotDependOnTheMask(t *testing.T) {
 	for _, do := range []string{"detach", "end", "close"} {

@@ -25,7 +25,9 @@ type lockedMessage struct {
 	tooLarge     bool    // a scheduled retry exceeds the size limit
 	released     bool    // the message's session must close, so that another receiver can accept the session
 	returned     bool    // the message is given back to Service Bus without being handled
-	sentOnLink   bool    // a settlement was sent on the link; go-amqp would report a second as done without sending it
+	// sentOnLink is set once a settlement was sent on the link. go-amqp would not send a second settlement of the
+	// message, but would still report success.
+	sentOnLink bool
 
 	session *session // nil outside a session
 }
@@ -45,7 +47,9 @@ func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.Received
 		d.LockedAt = m.LockedUntil.Add(-d.Lock)
 	}
 	if r.releases() {
-		d.slot.Stopping = r.shutdown // stop waiting as soon as shutdown starts, while the link can still release the message
+		// If the handler is waiting, end its wait as soon as shutdown starts, while the link can still release the
+		// message.
+		d.slot.Stopping = r.shutdown
 	}
 	d.slot.Lock.Since, d.slot.Lock.Duration = received, d.Lock
 	return d

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// firstResponse is the timeout of the first attempt of a repeatable management request. It is needed because
-	// the SDK keeps waiting for the response if only the request link closes. It is longer than the SDK's retries
-	// after throttling, and doubles with each attempt, because the network may just be slow.
+	// firstResponse is the timeout of the first attempt of a repeatable management request. Requests and responses use
+	// separate links. If the request link closes alone, the SDK keeps waiting for the response, so a timeout is needed.
+	// The timeout outlasts the SDK's retries after throttling. It doubles with each attempt, in case the network is
+	// slow.
 	firstResponse = 5 * time.Second
 	// requestAttempts limits the attempts of a management request. It also limits how many consecutive passes
 	// over the queue may make no progress while dead letters are being removed.
@@ -56,8 +57,9 @@ func (r *sdkReceiver) needsNewLink(err error) bool {
 // of a sequence number identify the partition.
 const LastSequence int64 = 1<<48 - 1
 
-// ping attaches the link if necessary, by peeking at LastSequence, beyond the last message. A partitioned entity
-// may return a message, which is harmless. A higher number would name an unknown partition.
+// ping attaches the link if necessary, by peeking at LastSequence, beyond the last message. A partitioned entity has
+// higher sequence numbers, so it may return a message, which is harmless. Peeking beyond those too would name a
+// partition that does not exist.
 //
 // If Service Bus rejects that peek but accepts one at the first message, the client peeks at the first message from
 // then on. A failure without a response may only be an outage, so the client switches only after two such failures.
@@ -80,8 +82,8 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 		case busy(err), codeOf(err) == azservicebus.CodeUnauthorizedAccess:
 			return err
 		case !responded(err):
-			// There was no response, and ctx may be done or the link closed. So do not try the fallback peek at the
-			// first message now. Store the error, which makes the next ping try it.
+			// The fallback is to peek at the first message. That may not work now, because ctx may be done or the link
+			// closed. Store the error, so that the next ping tries the fallback.
 			client.endPeekFailure.Store(&err)
 			return err
 		}

@@ -59,8 +59,8 @@ func TestPing_FallsBackWithoutAResponse(t *testing.T) {
 	}
 }
 
-// ping normally peeks past the end of the queue. These errors must not make it fall back to peeking at the first
-// message, which may be large.
+// ping normally peeks past the end of the queue. Its fallback is to peek at the first message, which may be large. None
+// of the errors in this table may trigger that fallback.
 func TestPing_DoesNotFallBackAfterOtherErrors(t *testing.T) {
 	for name, rule := range map[string]control.Rule{
 		"throttled":           {Do: "answer", Condition: condBusy, Match: peekAtEnd},

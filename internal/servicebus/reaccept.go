@@ -14,9 +14,9 @@ import (
 // lock. So a session whose renewals fail is released and accepted again (servicebus/S14). Another process may get the
 // session in between, so the receiver does this only in the last third of the lock, when most handlers have finished.
 
-// offerWait limits the wait on both sides of handOver, which passes a session's new link between goroutines. The wait
-// can be short. When two accept calls compete for a session, Service Bus grants one before it rejects the other, so the
-// link already exists when the rejected goroutine starts to wait.
+// offerWait is how long reaccept waits for a link from handOver, and how long each offer in handOver lasts. reaccept
+// waits after another accept call has won its session. A short wait is enough: Service Bus grants the winning call
+// before it rejects the losing one, so the winner's link already exists.
 const offerWait = 500 * time.Millisecond
 
 // renewOrReaccept extends the lock of a session, which was last extended at renewed.
@@ -24,8 +24,8 @@ func (r *receiveLoop) renewOrReaccept(ctx context.Context, s *session, renewed t
 	if failing := s.unconfirmed.Swap(true); !failing || time.Since(renewed) < s.lock*2/3 {
 		err := s.link.Load().RenewSessionLock(ctx, nil)
 		translated := translate("renew the lock of a session", err)
-		// If the lock is reported as lost, continue below and accept the session again. The SDK may have released the
-		// session to repair its links, and then found it locked.
+		// If the lock is reported as lost, continue below and accept the session again. The SDK itself may have caused
+		// the loss: it releases the session to repair its links, and another accept call may lock it first.
 		if !errors.Is(translated, errLockLost) || errors.Is(err, errStuck) || s.lost.Err() != nil {
 			s.unconfirmed.Store(useRenew.failed(err))
 			return translated
@@ -76,7 +76,7 @@ func (s *session) handOver(holder *session) bool {
 			return true
 		case <-holder.lost.Done():
 			return false
-		case <-time.After(offerWait): // check again: holder may have renewed its lock instead
+		case <-time.After(offerWait): // check again: if holder's renewal has succeeded, it needs no new link
 		}
 	}
 	return false

@@ -29,8 +29,9 @@ const (
 	useShared             // a renewal or settlement on the link that receives messages; a failure does not replace that link
 )
 
-// patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned
-// only together with its connection, because any message or session that it returned later would stay locked.
+// patience returns how long to keep waiting for an SDK call after its context is done. For a receive or accept, the
+// wait lasts until the whole connection is given up as stuck. If such a call were abandoned sooner, it could still
+// return a message or session, which would then stay locked.
 func (u use) patience() time.Duration {
 	if u == useReceive || u == useAccept {
 		return stuckAfter
@@ -44,8 +45,8 @@ func (u use) disproves(failed use) bool {
 	return u == failed || u == useAccept && failed == useAttach || u == useRenew && failed == useSettle
 }
 
-// succeeded reports whether a call's result shows that its link works. That includes two errors: a wait that found
-// nothing, and a response on the management link that a lock is lost.
+// succeeded reports whether a call's result shows that its link works. Two errors also show that: the timeout of a wait
+// for a message or session, and a "lock lost" response on the management link.
 func (u use) succeeded(err error) bool {
 	return err == nil ||
 		u == useReceive && errors.Is(err, context.DeadlineExceeded) ||
@@ -75,8 +76,8 @@ func (u use) attachTimedOut(err error) bool {
 	return (u == useAttach || u == useAccept) && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errAbandoned))
 }
 
-// mayHaveClosed reports whether a failure may have closed the link. That is assumed of any error with an
-// azservicebus.Code, because such an error hides its cause.
+// mayHaveClosed reports whether a failure may have closed the link. An error with an azservicebus.Code does not expose
+// the underlying AMQP error, so the link is then assumed to have closed.
 func (u use) mayHaveClosed(err error) bool {
 	return deadLink(err) || u == useReceive || codeOf(err) != "" || errors.Is(err, errMaybeDetached)
 }
@@ -98,7 +99,7 @@ type sdkLink[T closer] struct {
 	stays   atomic.Bool                           // keep the link while it works, even if its connection has been superseded
 
 	mu      sync.Mutex   // guards the fields below; never held over I/O
-	current *instance[T] // nil until the next call
+	current *instance[T] // if nil, the next call opens a new one
 	closed  bool
 }
 
@@ -149,7 +150,9 @@ func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 // callOn runs f on the SDK sender or receiver of the given link instance, which the caller has already acquired.
 func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(T) error) error {
 	started := time.Now()
-	first := u != useReceive && !in.attached.Load() // a receive may wait long for messages, so it must not block other calls
+	// Until the link is attached, calls run one at a time. A receive is exempt, because it may wait long for messages,
+	// and would block the other calls meanwhile.
+	first := u != useReceive && !in.attached.Load()
 	if first {
 		select {
 		case in.attaching <- struct{}{}:

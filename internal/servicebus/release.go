@@ -9,9 +9,10 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// A subscription without a retry queue cannot schedule a retry, so its messages wait in the process.
-// Abandoning them at every restart would dead-letter them. The receiver releases them instead, which
-// spends no delivery (S15). The SDK has no such call, so amqpfilter rewrites an abandon.
+// A subscription without a retry queue cannot schedule a retry, so its messages wait in the process. Abandoning them at
+// every restart would raise their delivery count until they are dead-lettered. The receiver gives them back by an AMQP
+// release instead, which leaves that count unchanged (S15). The SDK has no such call, so the receiver abandons the
+// message, and package amqpfilter turns that frame into a release.
 //
 // Only the link that delivered a message can release it, and Service Bus may then deliver it to that
 // link again. So the receiver keeps releasing what arrives until the link's credit is used up.
@@ -22,7 +23,8 @@ const vacateQuiet = 300 * time.Millisecond
 // releases reports whether the receiver gives messages back by an AMQP release, which does not raise their delivery count.
 func (r *receiveLoop) releases() bool { return r.RetryInPlace && r.retryQueue() == "" }
 
-// vacate prepares the current link for closing. It gives the messages that wait locked for a retry back to Service Bus.
+// vacate prepares the current link for closing. Messages that are locked while they wait for a retry are given back to
+// Service Bus. The parameter "late" holds messages that were received but not yet dispatched.
 func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.ReceivedMessage) {
 	l := r.link
 	l.vacate()
@@ -50,7 +52,8 @@ func (r *receiveLoop) returns(d *lockedMessage) bool {
 
 // waitInPlace keeps a message locked until its retry, and reports whether the retry is due. The wait ends early if the
 // message's link is being replaced, because only that link can give it back without raising its delivery count. A
-// message that is about to expire keeps waiting, because Service Bus does not expire a locked message.
+// message that is about to expire is not given back: it could expire in the queue, but Service Bus does not expire it
+// while it is locked.
 func (r *receiveLoop) waitInPlace(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
 	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout))
 	if d.session == nil && r.releases() && !s.InPlace && !expires && d.Offerable() && d.link.vacated.Err() == nil {

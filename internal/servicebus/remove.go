@@ -21,8 +21,9 @@ const (
 	removeWait     = 2 * time.Second  // how long a receive waits; a queue that has messages delivers them at once
 	settleParallel = 20
 
-	// overshoot is how many more messages a removal may receive after the position at which a peek showed the last dead
-	// letter to remove. It is needed because a partitioned queue does not deliver in the order of its sequence numbers.
+	// overshoot is how many extra messages Remove may receive. If a peek shows the last wanted dead letter at position
+	// n, Remove receives up to n+overshoot messages, because a partitioned queue does not deliver in the order of its
+	// sequence numbers.
 	overshoot = 10_000
 )
 
@@ -32,13 +33,17 @@ const (
 )
 
 // Remove deletes the given dead letters, and returns those that it could not delete. If the error is
-// delivery.ErrRemovalUnconfirmed, those may be gone too. Service Bus cannot receive a dead letter by sequence
-// number, so the messages ahead of it are also locked, and then abandoned. Each message is compared with its Ref
-// while it is locked, so a different message with the same sequence number is not deleted.
+// delivery.ErrRemovalUnconfirmed, the returned dead letters may have been deleted too.
+//
+// Service Bus cannot receive a dead letter by sequence number. So Remove also locks the messages that are ahead in the
+// queue, and then abandons them. Each message is compared with its Ref while it is locked, so a different message with
+// the same sequence number is not deleted.
 func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	left = slices.Compact(slices.SortedFunc(slices.Values(refs), compareRefs))
 	for failures, unconfirmed := 0, false; len(left) > 0; {
-		s, peekErr := q.planSweep(ctx, left) // planSweep peeks at the queue, which also shows what an interrupted earlier pass has removed.
+		// planSweep peeks at the queue, so s.wanted omits any dead letters that an interrupted earlier pass has
+		// removed.
+		s, peekErr := q.planSweep(ctx, left)
 		switch {
 		case peekErr != nil && unconfirmed:
 			return left, fmt.Errorf("%w: %w", delivery.ErrRemovalUnconfirmed, peekErr)
@@ -53,7 +58,9 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left
 		err = s.run(ctx)
 		switch left, unconfirmed = slices.SortedFunc(maps.Keys(s.wanted), compareRefs), s.unconfirmed; {
 		case len(left) == 0:
-		case unconfirmed: // the sweep has already retried its failed completions, so give up unless it has removed something
+		case unconfirmed:
+			// The sweep has already retried its failed completions. So use up the attempts: Remove gives up after the
+			// next peek, unless the sweep turns out to have removed something.
 			failures = requestAttempts
 		case s.interrupted:
 			failures++
@@ -82,12 +89,12 @@ type lockedLetter struct {
 type sweep struct {
 	q           *DeadLetterQueue
 	wanted      map[delivery.Ref]bool     // the dead letters that are still to be removed
-	reach       int                       // the queue position of the last wanted dead letter before any obstacle
+	reach       int                       // the queue position of the last wanted dead letter that the sweep can get to
 	obstacle    error                     // set if a message ahead of a wanted one must not be locked; see checkAbandon
 	locks       map[delivery.Ref][16]byte // lock tokens of the messages that were received and not settled
 	interrupted bool                      // a receive or a completion has failed
 	unconfirmed bool                      // a completion has failed, and may have been applied
-	hurry       time.Time                 // when the lock of the first received message is halfway to its expiry
+	hurry       time.Time                 // when pace stops waiting: halfway through the lock of the first received message
 }
 
 // planSweep prepares one pass that removes the dead letters in refs, which must be sorted. It peeks to find their
@@ -145,7 +152,8 @@ func (s *sweep) run(ctx context.Context) error {
 			if s.interrupted = err != nil; s.interrupted || received == 0 {
 				return err
 			}
-			attached = received == size // If fewer messages arrived than were requested, the link may have closed without the SDK reporting it.
+			// After a short page, attach again: the link may have closed without the SDK reporting it.
+			attached = received == size
 			// Give up if locks expire before the sweep reaches the wanted dead letters. A message whose lock has
 			// expired returns to the head of the queue, so the sweep would keep receiving the same messages.
 			if seen, repeated = seen+fresh, repeated+received-fresh; repeated > 0 && s.q.Forwarded() || fresh == 0 && repeated > 2*len(s.locks) {
@@ -160,9 +168,9 @@ func (s *sweep) run(ctx context.Context) error {
 }
 
 // pace waits until the client's budget of Service Bus throttling credits allows the next page of dead letters, and
-// returns the page's size. It always uses the larger budget, that of operators' commands, because the sweep's message
-// locks block other removals. After the time s.hurry it no longer waits, because the removal could never finish once
-// its first locks have expired.
+// returns the page's size. A slow sweep would block other removals with its message locks. So even in background work,
+// pace uses the budget for operators' commands, which is larger. After the time s.hurry it no longer waits, because the
+// removal could never finish once its first locks have expired.
 func (s *sweep) pace(ctx context.Context, size int) (int, error) {
 	b := &s.q.client.budgets.commands
 	if !s.hurry.IsZero() && time.Now().After(s.hurry) {
@@ -194,8 +202,8 @@ func (s *sweep) step(ctx context.Context, sdk *sdkReceiver, size int) (received,
 			wanted = append(wanted, lockedLetter{ref, m})
 		}
 	}
-	// The short timeout allows the SDK only one attempt per message. It would otherwise retry for 44 seconds on a
-	// failed link, and its retry of a throttled settlement reports a false success.
+	// The short timeout keeps the SDK from retrying a completion. On a failed link, the SDK would retry for 44 seconds.
+	// After throttling, its retry would falsely report success.
 	completed, err := settleEach(ctx, sdk, delivery.Complete, wanted, firstSettleTimeout)
 	if s.forget(delivery.Complete, completed); err != nil {
 		err = s.settleByToken(ctx, delivery.Complete)
@@ -216,9 +224,9 @@ func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azserviceb
 	return page, err
 }
 
-// settleByToken settles locked dead letters by their lock tokens: it completes those in s.wanted, or abandons all.
-// Each retry opens a new link that receives nothing. The link that received the messages may have failed, or would
-// lock them again at once.
+// settleByToken settles locked dead letters by their lock tokens. Depending on the action, it completes those in
+// s.wanted or abandons all. Each attempt opens a new link, which receives no messages. The original link is not used,
+// because it may have failed, or would receive and lock the abandoned messages again at once.
 func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	for failures, timeout := 0, firstResponse; failures < requestAttempts; timeout = min(2*timeout, removeTimeout) {
@@ -248,8 +256,8 @@ func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err 
 	return err
 }
 
-// responds reports whether Service Bus responds to a peek. That distinguishes an outage from throttling, which the
-// SDK's settlements report as a timeout.
+// responds reports whether Service Bus responds to a peek. The SDK reports a throttled settlement as a timeout, so the
+// peek is needed to distinguish throttling from an outage.
 func responds(ctx context.Context, sdk *sdkReceiver) bool {
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()

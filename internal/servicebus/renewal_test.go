@@ -16,8 +16,8 @@ func tokenRenewers() int {
 	return bytes.Count(stacks, []byte("created by github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/internal.(*Namespace).startNegotiateClaimRenewer"))
 }
 
-// If a link closes during calls, the SDK leaks the goroutines that renew its access token. They exit only at their
-// next renewal after the SDK's client has been closed.
+// If a link closes while it is in use, the SDK leaks the goroutines that renew its access token. They exit only once
+// the SDK's client is closed and their next renewal is due. The test checks that none of them remains in the end.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
 func TestRecovery_FreesLeakedTokenRenewers(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "detach", Condition: "amqp:link:detach-forced"}, {Do: "reset"}} {

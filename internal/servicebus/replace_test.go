@@ -163,8 +163,9 @@ func TestRecovery_ThrottlingOpensNoConnection(t *testing.T) {
 	}
 }
 
-// attaches returns a function that counts the links attached from now on, except those with which an idle receiver
-// checks its connection (one peek each). That function fails the test if a receiving link has been replaced.
+// attaches returns a function that counts the links attached from now on. An idle receiver checks its connection with
+// one attach and one peek, so the count subtracts the peeks. The returned function also fails the test if a receiving
+// link has been replaced.
 func (w *world) attaches() func() int {
 	counter := func(operation string) func() int {
 		rule := w.arm(control.Rule{Do: "delay", Delay: 1, Match: control.Match{Operation: operation}})

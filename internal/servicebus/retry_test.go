@@ -84,7 +84,8 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) {
 				r := w.receiver()
 				if c.condition == "" {
 					r = w.subscriber()
-					r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour // replacing an idle link would release the message (S15)
+					// IdleTimeout is long, because replacing an idle link would release the waiting message (S15).
+					r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour
 				}
 				w.send(r.Queue+r.Topic, "waits", "healthy")
 				if c.condition != "" {
@@ -129,7 +130,8 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 			time.Sleep(d)
 			return w.count("scheduled", nil) - before
 		}
-		// After each failed completion, the receiver stops scheduling retries: for 0.5, 1, 2, 4, 8 and 8 minutes.
+		// After each failed completion, the receiver pauses before it schedules another retry. Six pauses fit into 28
+		// minutes (0.5, 1, 2, 4, 8 and 8 minutes), so it schedules 7 retries.
 		time.Sleep(28 * time.Minute)
 		if n := w.count("scheduled", nil); n != 7 {
 			t.Errorf("%d retries were scheduled while no completion succeeded, want 7", n)
@@ -146,8 +148,9 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 	})
 }
 
-// Each send of a retry arrives, but is not acknowledged. Without duplicate detection, each adds a message. To limit
-// that growth, the receiver retries in place instead (servicebus/S4), for longer after each failure.
+// Service Bus stores each scheduled retry, but never acknowledges the send. The queue has no duplicate detection, so it
+// grows with every send. To limit that growth, the receiver switches to retrying in place (servicebus/S4), and does so
+// for longer after each failed send.
 func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("orders", "82f3")

@@ -56,17 +56,18 @@ type failures struct {
 // forgetAfter is how long a link's failure is remembered.
 const forgetAfter = 15 * time.Minute
 
-// wornAfter is the age from which a connection is replaced after a single failure. When a link closes during several
-// calls, the SDK leaks links and their token-renewal goroutines. Only closing the SDK's client frees them.
+// wornAfter is the age from which a single failure is enough to replace a connection. That limits a leak in the SDK: if
+// a link closes while several calls are using it, links and their token-renewal goroutines are left behind. Only
+// closing the SDK's client frees them.
 const wornAfter = time.Hour
 
-// silentAfter is how long an attach (the AMQP request that opens a link) must get no response before the connection is
-// suspected. After one such timeout, the link is tried on a spare connection. A second timeout on the same connection
-// could use up the minute within which a receiver must recover.
+// silentAfter is how long an attach (the AMQP request that opens a link) may go without a response. If it times out
+// after that, the link is next tried on a spare connection. A receiver must recover within a minute, and waiting for a
+// second timeout on the same connection could take too long.
 const silentAfter = 8 * time.Second
 
-// needsSpare reports whether the link should be tried on a spare connection: either it keeps failing on the current
-// connection, or that connection is older than wornAfter.
+// needsSpare reports whether the link should be tried on a spare connection. That is so if it keeps failing on the
+// current connection. On a connection older than wornAfter, one failure is enough.
 func (f failures) needsSpare(current *connection) bool {
 	persistent := f.silent || f.count >= 2 && time.Since(f.first) >= replaceEvery
 	return (persistent || f.last.Sub(current.opened) >= wornAfter) && time.Since(f.last) < forgetAfter
@@ -156,8 +157,8 @@ func (c *sdkClient) record(purpose string, u use, conn *connection, started time
 			c.current.Store(conn)
 			c.releaseLocked(old)
 			c.dropSpare(conn)
-			// The old connection may not have caused the failures: a missing entity may have been created meanwhile.
-			// So the log line does not mention the connection.
+			// The log line does not blame the old connection, which may have been fine. For example, the link may have
+			// failed only because its queue did not exist yet.
 			c.log.Info("Service Bus link works again", slog.String("link", purpose), slog.Int("failures", f.count), slog.Any("err", f.err))
 		}
 	}
@@ -167,7 +168,7 @@ func (c *sdkClient) hasSuperseded(conn *connection) bool {
 	return conn.serial < c.current.Load().serial
 }
 
-// dropSpare releases the spare connection, on which failing links are tried, if that connection is conn.
+// dropSpare releases conn if it is the spare connection (c.spare). Otherwise it does nothing.
 func (c *sdkClient) dropSpare(conn *connection) {
 	if c.spare == conn {
 		c.spare = nil
@@ -177,7 +178,7 @@ func (c *sdkClient) dropSpare(conn *connection) {
 
 // replaceCurrent makes a new connection the current one. The caller holds the mutex.
 func (c *sdkClient) replaceCurrent() {
-	// A spare can become current only if it is newer than the current connection, so the existing spare is now useless.
+	// Drop the spare. It is older than the connection opened below, and only a newer spare can become current.
 	c.dropSpare(c.spare)
 	if conn, err := c.open(); err == nil { // open should not fail: it has accepted the same options before
 		c.releaseLocked(c.current.Swap(conn))
@@ -294,7 +295,7 @@ func (s *watchedSocket) Close() error {
 	return s.Conn.Close()
 }
 
-// hasClosed reports whether c has had a socket, and has none now.
+// hasClosed reports whether the latest socket of c has closed. It returns false if c has not opened one yet.
 func (c *connection) hasClosed() bool {
 	socket := c.socket.Load()
 	return socket != nil && socket.closed.Load()

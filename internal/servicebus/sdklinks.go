@@ -14,8 +14,9 @@ import (
 // The types in this file have the methods of the SDK's links, and run them under the Watchdog
 // of their connection.
 
-// errMaybeDetached is added to ErrMessageTooLarge if the message may be within the link's limit. The link may then be
-// broken: after a detach with message-size-exceeded, the SDK returns that error for every message.
+// errMaybeDetached is added to ErrMessageTooLarge unless the message is certainly over the link's size limit. The real
+// cause may be a closed link: after a detach with message-size-exceeded, the SDK returns ErrMessageTooLarge for every
+// message.
 var errMaybeDetached = errors.New("rejected by Service Bus")
 
 // untransferred marks the error of a send that certainly has not reached Service Bus. An error of the SDK alone never
@@ -29,7 +30,9 @@ func isUntransferred(err error) bool { return errors.As(err, new(untransferred))
 type sdkSender struct{ sdkLink[*azservicebus.Sender] }
 
 func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, o *azservicebus.SendAMQPAnnotatedMessageOptions) error {
-	if !s.isAttached() { // attach separately, so that concurrent sends need not wait for this whole send
+	// Until the link is attached, calls run one at a time. Attach it with a separate call, so that concurrent sends
+	// wait only for the attach, and not for this whole send.
+	if !s.isAttached() {
 		if _, err := s.NewMessageBatch(ctx, nil); err != nil {
 			return untransferred{err}
 		}
@@ -54,7 +57,7 @@ func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebu
 // capacity with a filler message that makes the whole batch as large as m.
 func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQPAnnotatedMessage, limit *azservicebus.MessageBatch) bool {
 	const (
-		minFiller   = 256 // from this length on, AMQP's length fields have a fixed size
+		minFiller   = 256 // from 256 bytes on, AMQP always encodes a length in four bytes, so the overhead is constant
 		entryHeader = 8   // precedes each message of a batch
 	)
 	filler := func(extra uint64) *azservicebus.AMQPAnnotatedMessage {
@@ -70,11 +73,12 @@ func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQP
 	}
 	size := scale.NumBytes() - smallest - entryHeader
 	return size > smallest && limit.AddAMQPAnnotatedMessage(filler(size-smallest), nil) != nil &&
-		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // without a size limit, the SDK's batch rejects every message, so rule that out
+		// The smallest filler must fit. If the link has no size limit, the SDK's batch rejects every message.
+		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil
 }
 
-// NewMessageBatch attaches the link, and sends nothing. It retries a rejected attach once, because callers treat
-// most rejections as permanent.
+// NewMessageBatch attaches the link, and sends nothing. Callers treat most rejections as permanent, so it repeats a
+// rejected attach once to confirm the rejection.
 func (s *sdkSender) NewMessageBatch(ctx context.Context, o *azservicebus.MessageBatchOptions) (*azservicebus.MessageBatch, error) {
 	attach := func(sdk *azservicebus.Sender) (*azservicebus.MessageBatch, error) { return sdk.NewMessageBatch(ctx, o) }
 	b, err := resultOf(ctx, &s.sdkLink, useAttach, attach)
@@ -114,9 +118,10 @@ type sdkReceiver struct {
 	lastManaged atomic.Pointer[time.Time] // when a request last succeeded on the management link of r.messages
 }
 
-// managementIdle is a minute less than the time after which Service Bus closes an idle link. Receiving and
-// settling do not use the management link, so even a busy receiver can lose that link. The SDK notices at the next
-// lock renewal, and then closes the receiving link too, whose messages can no longer be released (servicebus/S15).
+// managementIdle is how long the management link of r.messages may be idle before manage stops using it. Service Bus
+// closes an idle link a minute later. That can happen even to a busy receiver, because receiving and settling do not
+// use the management link. The SDK would notice at the next lock renewal, and close the receiving link too. The
+// messages received on that link could then no longer be released (servicebus/S15).
 const managementIdle = 9 * time.Minute
 
 // recordManaged notes when a request on the management link of r.messages last succeeded, so that manage can avoid that

@@ -33,9 +33,11 @@ type Sender struct {
 var contentType = message.ContentType
 
 // Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or SendTimeout elapses, but
-// not after ErrRefused or ErrNotFound. If the message may have reached Service Bus, the error matches ErrUnknown,
-// perhaps in addition to another error: the SDK retries silently, so an earlier try may have arrived. All tries have
-// the same MessageID, but no receiver depends on that.
+// not after ErrRefused or ErrNotFound. All tries have the same MessageID, but no receiver relies on duplicate
+// detection.
+//
+// If the message may have reached Service Bus, the error matches ErrUnknown. Even a rejection can match ErrUnknown too,
+// because the SDK retries silently, and an earlier try may have arrived.
 func (s *Sender) Send(ctx context.Context, m message.Message) error {
 	return s.SendLater(ctx, m, time.Time{})
 }
@@ -74,8 +76,8 @@ func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.AMQPAnnotatedMe
 	return err
 }
 
-// transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait for room in a full
-// queue, because it occupies a concurrency slot that is needed to drain that queue.
+// transmit retries until m is sent, rejected or out of time. isRetry means that m is a task's scheduled retry message.
+// A full queue then fails the send at once: waiting would occupy a slot that the worker needs to drain that queue.
 func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, isRetry bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()

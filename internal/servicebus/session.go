@@ -42,7 +42,7 @@ type session struct {
 	id          string
 	accepted    time.Time     // when the session was accepted, by this process's clock
 	lockedAt    time.Time     // broker time at which the lock was acquired
-	lockedUntil time.Time     // broker time at which the first lock expires
+	lockedUntil time.Time     // broker time at which the lock expires if it is never renewed
 	lock        time.Duration // the lock duration
 	wait        time.Duration // how long to wait for the next message
 	lost        context.Context
@@ -82,9 +82,9 @@ func (h *heldSessions) get(id string) *session {
 	return h.byID[id]
 }
 
-// add records s. If an earlier session with the same id is still held, add marks that session as lost. The earlier
-// session's goroutine might not notice the loss by itself: its lock renewals keep succeeding if s was accepted on the
-// same connection.
+// add records s. If another goroutine still holds a session with the same id, add marks that older session as lost. The
+// other goroutine might not notice the loss by itself: its lock renewals keep succeeding if s was accepted on the same
+// connection.
 func (h *heldSessions) add(s *session) (remove func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -106,9 +106,9 @@ var errNoSession = errors.New("no session has messages")
 // errUnsettled makes the receiver release a session, because the state of its last message is unknown.
 var errUnsettled = errors.New("a message of the session was not settled")
 
-// startSession accepts a session and starts its goroutine. If no session is available, that is not an error, and
-// proves that Service Bus is reachable. Accepting a session does not count as recovery from an outage while
-// receiving from the accepted sessions keeps failing.
+// startSession accepts a session and starts its goroutine. If no session is available, that is not an error, and proves
+// that Service Bus is reachable. If receive calls on the accepted sessions keep failing, startSession reports an outage
+// even though its accept succeeded.
 func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err error) {
 	s, err := r.accept(ctx, r.Client.sdk)
 	if err != nil && !errors.Is(err, errNoSession) {
@@ -129,10 +129,11 @@ func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err 
 	return 1, nil
 }
 
-// earlyDeadline is a context whose Deadline reports only two thirds of the remaining time. The SDK sends the deadline
-// to Service Bus as the time to wait for a session. With the real deadline, the response that no session is available
-// would arrive just after the context had expired. A fixed earlier deadline would not work, because go-amqp also
-// applies it to the frames that follow the response.
+// earlyDeadline is a context that reports an earlier deadline than its real one. The SDK sends the deadline to Service
+// Bus as the time to wait for a session. With the real deadline, the response that no session is available would arrive
+// just after the context had expired. Each call to Deadline reports two thirds of the time that then remains. A fixed
+// earlier deadline would have passed by the time of the response, and go-amqp also applies it to the frames that
+// follow.
 type earlyDeadline struct{ context.Context }
 
 func (e earlyDeadline) Deadline() (time.Time, bool) {
@@ -142,8 +143,8 @@ func (e earlyDeadline) Deadline() (time.Time, bool) {
 
 // acceptAttempts is how many times accept tries to accept a session if the connection is lost. Service Bus closes a
 // connection that has had no link for a minute, and a pending accept does not count as a link. The SDK does not retry.
-// Recovery can take three attempts: the closing interrupts the first, the second finds the connection closed and
-// replaces it, and the third uses the new connection.
+// Recovery can take three attempts. The first fails when the connection closes. The second finds it closed and replaces
+// it. The third uses the new connection.
 const acceptAttempts = 3
 
 // interrupted reports whether an attempt to accept a session may have lost its connection. That includes an
@@ -190,8 +191,8 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	if holder := r.sessions.get(s.id); holder != nil && s.handOver(holder) {
 		r.slots.Free(1)
-		// The goroutine of holder now uses the link of s. If acceptAll started this call, it closes that link's
-		// connection once its runSession calls have returned. So wait until holder is done.
+		// Another goroutine already has this session, and has taken over our link. Wait until it is done: if our caller
+		// is acceptAll, returning could let it close the link's connection.
 		<-holder.lost.Done()
 		return
 	}
@@ -213,8 +214,10 @@ func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	_ = message.Pause(ctx, reconnect.Delay(int(r.sessionFailures.Add(1))-1))
 }
 
-// receiveSession delivers a session's messages in order. It returns nil when the session is empty, lost, left to
-// another receiver or older than maxSessionTime, or when throttling has reduced the concurrency limit.
+// receiveSession delivers a session's messages in order. It returns nil when:
+//   - the session is empty, is lost, or has been held for maxSessionTime;
+//   - a message has been released for another receiver; or
+//   - throttling has reduced the concurrency limit.
 func (r *receiveLoop) receiveSession(ctx, work context.Context, s *session) error {
 	var renewer sync.WaitGroup
 	defer renewer.Wait()
@@ -266,8 +269,9 @@ func (r *receiveLoop) nextInSession(ctx context.Context, s *session) (*azservice
 	return nil, translate("receive from a session of "+r.entity, err)
 }
 
-// lockedInSession wraps a message of a session. Only the first message is used to estimate the lock duration, because
-// only it is known to have been enqueued before the session was locked.
+// lockedInSession wraps a message of a session. The first message was enqueued before the session was locked, so the
+// time from its enqueue to the lock's expiry is an upper limit of the lock duration. Later messages may have been
+// enqueued after the session was locked, so they are not used for this estimate.
 func (r *receiveLoop) lockedInSession(ctx context.Context, m *azservicebus.ReceivedMessage, s *session) *lockedMessage {
 	d := r.newLockedMessage(m, time.Now())
 	if s.received == 1 {
@@ -283,8 +287,9 @@ func (r *receiveLoop) lockedInSession(ctx context.Context, m *azservicebus.Recei
 	return d
 }
 
-// renewSession renews a session's lock. If the lock was lost and no other receiver has the session, the SDK acquires
-// it again. Settling the current message then fails, but no other handler runs that message concurrently.
+// renewSession renews a session's lock. If the lock was lost and no other receiver has the session, the SDK locks the
+// session again. The current message can then no longer be settled, but the new lock keeps other handlers from running
+// it concurrently.
 func (r *receiveLoop) renewSession(ctx context.Context, s *session) {
 	lost := func(err error) {
 		s.lose()
@@ -305,17 +310,21 @@ func (r *receiveLoop) renewSession(ctx context.Context, s *session) {
 	}, lost, slog.String("session", s.id))
 }
 
-// switchMode switches between plain receiving and session receiving if err shows that the entity requires the
-// other mode, as it may after being recreated. It reports whether it has switched to a mode that is still untried.
+// switchMode switches between plain receiving and session receiving if err shows that the entity requires the other
+// mode, as it may after being recreated. It returns true if it has switched, unless Service Bus has just rejected the
+// new mode too.
 func (r *receiveLoop) switchMode(err error) (untried bool) {
 	if !r.Sessions || conditionOf(err) != amqp.ErrCondNotAllowed {
 		return false
 	}
 	r.bySession = !r.bySession
-	// A second rejection in a row resets the flag: if Service Bus rejects both modes, the error has another cause.
+	// triedOtherMode becomes true at the first rejection, and false at a second one in a row. If Service Bus rejects
+	// both modes, the error has another cause.
 	r.triedOtherMode = !r.triedOtherMode
 	if r.triedOtherMode && r.bySession && r.outage.since.IsZero() {
-		r.setAttachment(nil) // report ready now: the entity exists, and the first accept may take sessionWait
+		// The rejection shows that the entity exists. Report ready now, because the first accept may block for
+		// sessionWait.
+		r.setAttachment(nil)
 	}
 	return r.triedOtherMode
 }

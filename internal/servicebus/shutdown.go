@@ -11,16 +11,16 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The SDK cannot withdraw link credit, and discards messages that arrive while a link
-// closes. They would stay locked for a full lock duration. So a stopping receiver closes
-// its link during a receive call, which collects them, and abandons them by lock token
-// on a standby link that has no credit. Running handlers settle on that link too.
+// The SDK cannot withdraw link credit, and discards messages that arrive while a link closes. Those messages would stay
+// locked for a full lock duration. So a stopping receiver starts one last receive call to collect them, and closes its
+// link during that call. It then abandons the collected messages by lock token on a standby link, which has no credit.
+// Handlers that are still running settle on the standby link too.
 
 const (
 	// standbyRefresh is how often the standby link is pinged: half the time after which Service Bus closes an idle link.
 	standbyRefresh = 5 * time.Minute
-	// drainStart, plus a round trip, is the time that the last receive call gets to start before its link is
-	// closed. The SDK does not signal when the call has started.
+	// drainStart is how long drainLink sleeps so that its last receive call can start, because the SDK does not signal
+	// when the call has started. The link is closed after this time and one more round trip.
 	drainStart = 10 * time.Millisecond
 )
 
@@ -37,8 +37,8 @@ func (r *receiveLoop) refreshStandby(ctx context.Context) <-chan error {
 	return result
 }
 
-// resetStandby replaces the spare link that settles messages during shutdown with an unattached one. On a failing
-// connection, the old link's background renewal of its access token could block the receiver's recovery.
+// resetStandby closes the standby link, and replaces it with a link that is not attached yet. An attached link renews
+// its access token in the background. On a failing connection, that renewal could block the receiver's recovery.
 func (r *receiveLoop) resetStandby(work context.Context) {
 	old := r.standby
 	if old.attachedAt.IsZero() {
@@ -65,10 +65,10 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 	r.dispatch(work, r.late)
 }
 
-// withdrawCredit makes sure that the current link delivers nothing more. late holds the messages that were received but
-// not yet dispatched. withdrawCredit returns the messages that the caller must still dispatch: any that were in
-// transit, and those in late. If the receiver gives messages back by an AMQP release, withdrawCredit dispatches those
-// in late itself, and returns only those that were in transit.
+// withdrawCredit makes sure that the current link delivers nothing more, and returns the messages that the caller must
+// still dispatch. These are the messages that were in transit, and usually also those passed in, which were received
+// but not yet dispatched. If the receiver gives messages back by an AMQP release, withdrawCredit itself dispatches the
+// messages passed in.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// beforeDetach calls a function once before the client writes an AMQP detach frame.
+// beforeDetach is a connection that calls a function just before the client writes its next AMQP detach frame.
 type beforeDetach struct {
 	net.Conn
 	do *atomic.Pointer[func()]

@@ -81,9 +81,9 @@ func (s *strandedMessages) Releases(tag [16]byte) bool {
 	return ok
 }
 
-// linkClosed reports whether the link that delivered m has closed. The SDK does not report a closed link from a
-// receive call that also returns messages. If the closure went unnoticed, the next receive call and a settlement
-// would each open a link, and the SDK would leak one of them with its credit.
+// linkClosed reports whether the link that delivered m has closed. If a link closes during a receive call that already
+// has messages, the SDK returns them without an error. If the closure went unnoticed, the next receive call and a
+// settlement would each open a link, and the SDK would leak one of them with its credit.
 func (s *strandedMessages) linkClosed(entity string, m *azservicebus.ReceivedMessage) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,8 +112,8 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 	_ = returning.Wait() // no goroutine returns an error
 }
 
-// strandedBackoff spaces the attempts to abandon a stranded message, which is locked although no handler has it.
-// The delay does not grow, because the message's task is waiting.
+// strandedBackoff spaces the attempts to abandon a stranded message, which is locked although no handler has it. The
+// delay does not grow, because the message's task cannot run until the message is unlocked.
 var strandedBackoff = backoff.Policy{Min: throttledWait, Max: throttledWait, Late: 0.5}
 
 // abandonStranded abandons a message by its lock token. It retries for one lock duration, or until the grace period

@@ -61,8 +61,9 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) {
 				}
 				w.send("tasks", "trigger")
 				w.settled("trigger")
-				// Drop the link. Before the throttling, the receiver has requested a message for every concurrency
-				// slot. That link credit cannot be withdrawn, so the lower limit would not apply to it (servicebus/S1).
+				// Before the throttling, the receiver requested a message for every concurrency slot. It cannot
+				// withdraw that link credit, and would handle all those messages despite the lower limit
+				// (servicebus/S1). So drop the link, and the credit with it.
 				w.cut()
 				time.Sleep(10 * time.Second)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {
@@ -100,7 +101,7 @@ func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) {
 				deliveries := func() int { return w.count("delivered", func(control.Event) bool { return true }) }
 
 				time.Sleep(30 * time.Second)
-				if n := deliveries(); n > 2 { // one receive may overlap with a settlement
+				if n := deliveries(); n > 2 { // the one slot may take a second message while the first is being settled
 					t.Errorf("%d messages were received while none could be settled, want at most 2", n)
 				}
 				for _, rule := range rules {

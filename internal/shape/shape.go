@@ -102,8 +102,8 @@ func withoutEmptyStrings(value any) any {
 }
 
 // CheckInput validates a value that a person has typed. In addition to what Check rejects, it rejects an empty value
-// and a wrong JSON type, which the handler's decoder would report only after the value is stored. It accepts null for
-// a map, an array or a field.
+// and a wrong JSON type, which the handler's decoder would report only after the value is stored. It accepts null as
+// the value of a field, and as the whole value if the handler expects a map or an array.
 func (e Example) CheckInput(value []byte) error {
 	want, got := decode([]byte(e.JSON)), decode(value)
 	fields, isObject := got.(map[string]any)
@@ -120,7 +120,7 @@ func (e Example) CheckInput(value []byte) error {
 // the expected fields.
 func (e Example) Decodes(value []byte) bool {
 	want, got := decode([]byte(e.JSON)), decode(value)
-	// CaseSensitive means that the handler uses jq, in which reading a field of null is no error.
+	// A jq handler accepts null, because jq can read a field of null. CaseSensitive is set only for jq handlers.
 	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive)
 }
 
@@ -162,7 +162,9 @@ func (e Example) mistyped(want, got any) bool {
 		fields, _ := got.(map[string]any)
 		for expected, inner := range want {
 			for name, value := range fields {
-				if _, exact := want[name]; exact && name != expected { // the decoder prefers the field with the same case
+				// The decoder prefers an exact match. If the example has both "id" and "ID", compare the value's "id"
+				// only with "id".
+				if _, exact := want[name]; exact && name != expected {
 					continue
 				}
 				if e.names(name, expected) && e.mistyped(inner, value) {

@@ -113,7 +113,7 @@ func TestCheck_RejectsOnlyAnObjectWithoutExpectedFields(t *testing.T) {
 	}
 }
 
-// If Check rejects a value, encoding/json must read no field from that value.
+// Check must not reject a value from which encoding/json decodes at least one field.
 func FuzzCheck(f *testing.F) {
 	for _, seed := range []string{`{"id":1}`, `{"nAme":"x"}`, `{"ident":1}`, `{"\u0049D":2}`} {
 		f.Add([]byte(seed))

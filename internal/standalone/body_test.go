@@ -82,8 +82,8 @@ func TestDecode_KeepsBytesThatAreThePayload(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 wrongly applied the content type's charset to an AMQP string body, as if it were raw bytes.
-// Decode must list that result in Task.Formers, so that the claims of 0.2.0 are still found.
+// Release 0.2.0 wrongly applied the content type's charset to an AMQP string body, as if it were raw bytes. Decode must
+// also return the task as 0.2.0 decoded it, in Task.Formers, so that claims created by 0.2.0 are still found.
 func TestDecode_AMQPStringHasItsReleasedReadingAsFormer(t *testing.T) {
 	for _, test := range []struct {
 		options           Options

@@ -74,8 +74,8 @@ type Options struct {
 	Format      string
 	Key         string // jq expression; empty: the format's default key
 	KeyFunc     func(Message) (string, error)
-	Type        string // handler for every message; empty: by the message's type
-	TypeFrom    string // jq expression or NoType; empty: the format's type
+	Type        string // the handler for all messages; if empty, each message's type selects its handler
+	TypeFrom    string // a jq expression for a message's type, or NoType; if empty, Format defines the type
 	Consumer    string // part of every claim id, so that different consumers share no claims
 	Projections []Projection
 	Unquoting   map[string]bool // the names of the handlers that decode JSON inside a JSON string themselves
@@ -169,7 +169,8 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		compared, _ = content.Unquote(m.payload)
 		digits = message.Digits(compared)
 	}
-	fingerprint, err := claim.Fingerprint("", compared) // the handler's name is left out, so that it can change
+	// The task type (the handler's name) is left empty, so that renaming a handler does not change the fingerprint.
+	fingerprint, err := claim.Fingerprint("", compared)
 	if err != nil {
 		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
 	}
@@ -333,8 +334,8 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	}
 	s.Type, s.Key = m.messageType, key
 	var formers []worker.Former
-	// A message that is retried in place may also have been delivered before: another worker may have released it,
-	// which does not raise its delivery count.
+	// With d.InPlace, a delivery count of 1 does not prove a first delivery. Another worker may have given the message
+	// back with an AMQP release, which does not raise the count.
 	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" {
 		// Another worker, which does have a handler for this type, may have started the task. The dead letter
 		// therefore carries the claim's id.

@@ -272,8 +272,9 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 	}
 }
 
-// With retries in place, another worker may have started the task and released its message, which leaves the delivery
-// count at 1 (servicebus/S15). So a worker that lacks the handler must put the claim's id on the dead letter.
+// With retries in place, a claim may exist even at delivery count 1. Another worker may have started the task and
+// released its message, which does not raise the count (servicebus/S15). So a worker that lacks the handler must put
+// the claim's id on the dead letter.
 func TestHandle_NamesTheClaimOfAMessageThatMayHaveBeenReleased(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		d := newDelivery(massTransit, "", nil)

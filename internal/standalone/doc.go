@@ -3,10 +3,10 @@
 //
 //	delivery ─▶ format: payload, types, key ─▶ route ─▶ worker or projector
 //
-// A claim's id depends on the consumer, the message's first type and its key. It
-// does not depend on the handler, the delivery or the rest of the envelope. A message
-// without a key is dead-lettered. A message's age counts from its first enqueue. If the
-// message is so old that its claim may have expired, it runs only on an operator's assertion.
+// A claim's id depends on the consumer, the message's key and its type (the first, if the message lists several). It
+// does not depend on the handler, the delivery or the rest of the envelope. A message without a key is dead-lettered. A
+// message's age counts from its first enqueue. If the message is so old that its claim may have expired, it runs only
+// on an operator's assertion.
 //
 // A scheduled retry, a replay or a wake-up copies the producer's whole message, with these differences:
 //

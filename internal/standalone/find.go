@@ -50,7 +50,7 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 		return nil, err
 	}
 	var claims []Found
-	consumers := map[string]bool{}            // the consumers that have handlers; true for those with -type-from
+	consumers := map[string]bool{}            // for each consumer that has handlers, whether it uses -type-from
 	receipts := map[string]map[string]Found{} // by container and receipt key
 	for _, setup := range setups {
 		if !setup.Standalone() {
@@ -116,8 +116,8 @@ func appendIndexed(ctx context.Context, store FindStore, found []Found, consumer
 	return found, err
 }
 
-// candidates returns each combination of message type and key, with and without a recorded key prefix, under which
-// a worker may have stored the message.
+// candidates returns each combination of message type and key under which a worker may have stored the message. It
+// tries the key both alone and after the prefixes that workers have recorded, such as a CloudEvent's source.
 func candidates(setup registry.Setup, recorded []registry.Scope, key string, messageTypes []string) (list []Found) {
 	guessed := slices.Concat([]string{""}, messageTypes, setup.Types)
 	for _, p := range setup.Projections {

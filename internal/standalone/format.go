@@ -18,7 +18,7 @@ import (
 
 // Message formats.
 const (
-	FormatTask        = "task" // the orchestrator's envelope: standalone mode is off
+	FormatTask        = "task" // the orchestrator's own task messages; this format turns standalone mode off
 	FormatJSON        = "json"
 	FormatRaw         = "raw"
 	FormatCloudEvents = "cloudevents"
@@ -119,8 +119,8 @@ func eventData(data content.Body) (_ jsontext.Value, err error) {
 	case data.ContentType == "" && jsontext.Value(data.Text()).IsValid():
 		return data.Text(), nil
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		// Check for gzip only after decoding the charset. If the decoded text no longer looks like gzip, that text must
-		// remain the payload, because existing claims were created with it.
+		// Look for the gzip header in the text after charset decoding, not in the raw bytes. If decoding has destroyed
+		// the header, the garbled text must remain the payload, because existing claims were created with that text.
 		if content.IsGzip(data.Text()) {
 			if data, err = data.Decompress(); err != nil {
 				return nil, err
@@ -191,9 +191,8 @@ func withoutAssembly(name string) string {
 	return strings.TrimSpace(assembly.ReplaceAllString(name, "$1"))
 }
 
-// decodeEnvelope reads one JSON envelope with field names in any case. It may be the
-// only element of an array, or inside a JSON string: the JavaScript SDK encodes a
-// string body a second time.
+// decodeEnvelope reads one JSON envelope, and matches its field names case-insensitively. The envelope may be the only
+// element of an array. It may also be inside a JSON string, because the JavaScript SDK encodes a string body again.
 func decodeEnvelope[T any](text jsontext.Value, into *T) error {
 	var inner string
 	if text.Kind() == '"' && json.Unmarshal(text, &inner) == nil {

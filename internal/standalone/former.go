@@ -61,7 +61,8 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	released := identity{messageType: r.ownType(), payload: r.payload}
 	if key != "" {
 		if released.key, err = c.key(ctx, r); err != nil {
-			return list, faultOnly(err) // release 0.2.0 found no key either, so it created no claim
+			// As release 0.2.0 read it, the message has no key. So that release created no claim for it.
+			return list, faultOnly(err)
 		}
 	}
 	if !released.equal(own) {
@@ -122,16 +123,18 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 		}
 		sameKey := former.Entity == e.Entity && f.sameKey && (!p.OwnKey || unscopedKey(former.Key) == unscopedKey(e.Key))
 		if former.Key == e.Key && former.Entity == e.Entity {
-			sameKey = false // the receipt is the same as e's, and the recorder checks it for a conflict anyway
+			// SameKey makes the recorder check the former receipt for a conflict. Here that is e's own receipt, which
+			// the recorder checks anyway.
+			sameKey = false
 		}
 		events = append(events, receipt.Former{Event: former, SameKey: sameKey})
 	}
 	return events, nil
 }
 
-// presentKeys returns a function for receipt.Event.PresentKey. A receipt key starts with a message type. The function
-// replaces the type that the message has without -type-from by the type that -type-from gives it. presentKeys
-// returns nil if the two types are equal.
+// presentKeys returns a function for receipt.Event.PresentKey, which converts a former receipt key to the present one.
+// A former key starts with the type that the message has without -type-from. The function replaces that prefix with the
+// type that -type-from gives. presentKeys returns nil if the two types are equal.
 func (m parsed) presentKeys() func(key string) string {
 	former, present := m.ownType(), m.messageType
 	if former == present {

@@ -24,7 +24,8 @@ func TestDecode_FormerTasks(t *testing.T) {
 		want          []worker.Former
 	}{
 		{".messageId", "", nil},
-		{".correlationId", "", nil}, // release 0.2.0 read no key from a correlation ID that is not a string
+		// There is no former task here, because release 0.2.0 read no key from a correlation ID that is not a string.
+		{".correlationId", "", nil},
 		{".correlationId // .messageId", "", []worker.Former{former("m1", false)}},
 		{".correlationId // .messageId", NoType, []worker.Former{former("c1", true), former("m1", false)}},
 		{".messageId", NoType, []worker.Former{former("m1", true)}},

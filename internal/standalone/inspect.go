@@ -101,8 +101,8 @@ func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error)
 	return &stored, err
 }
 
-// identify returns the claim that a worker created for the message, or nil. Even with nil, the downstream may have been
-// called: the message may have no MessageId, or may have run under a claim that was created for its duplicate.
+// identify returns the claim that a worker created for the message, or nil. A nil result does not prove that the task
+// never ran. The message may have no MessageId to search by, or a duplicate of it may have created the claim.
 func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *claim.Stored, ambiguous bool, err error) {
 	var others []string
 	for _, id := range in.found[storable(dead.OriginalID)] {

@@ -82,7 +82,9 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 		case err != nil:
 			certain = certain && !w.current && !w.KeyFunc
 			continue
-		case w.KeyFunc, !slices.Contains(w.Types, t.Type): // a KeyFunc cannot be run here, and a projection has no claim
+		// No claim id can be derived. Either the key comes from a Go function that only the worker can run, or the
+		// message is for a projection, which has no claim.
+		case w.KeyFunc, !slices.Contains(w.Types, t.Type):
 			certain = false
 			continue
 		}
@@ -94,7 +96,8 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 			d.earlier = append(append(d.earlier, t.ExecutionID), formers...)
 			continue
 		}
-		continues := t.Run > 1 || t.NeedsClaim || t.Signals > 0 || t.Repair != nil // such a message has had a claim before
+		// A message that continues a task has had a claim before, so it is not certain that a replay would create one.
+		continues := t.Run > 1 || t.NeedsClaim || t.Signals > 0 || t.Repair != nil
 		certain = certain && !continues && w.Consumer == consumer && cmp.Or(d.id, t.ExecutionID) == t.ExecutionID
 		d.key, d.id, d.formers = cmp.Or(d.key, t.Origin.Key), t.ExecutionID, append(d.formers, formers...)
 	}
@@ -105,7 +108,7 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 }
 
 // derivedClaim returns the claim that a replay of the message would use, or a claim that was completed under earlier
-// worker settings. A claim may exist even if it returns nil, because a worker can run without being registered.
+// worker settings. A nil result does not prove that there is no claim: an unregistered worker may have created one.
 func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored) {
 	reached := append([]string{d.id}, d.formers...)
 	inDoubt := d.id == ""

@@ -40,8 +40,9 @@ func (all receipts) lookup(entity, key string) *receipt.Receipt {
 	return all.found[place{entity, key}]
 }
 
-// read calls search, queries the keys that search has looked up, and repeats until search needs no new key.
-// Several rounds may be needed, because a repaired event's receipt points to the receipt of its repair (receipt/R13).
+// read fills the cache with the receipts that the callback search needs. It runs the callback, queries Cosmos DB for
+// the keys that the callback passed to lookup, and repeats until there is no new key. Several rounds may be needed,
+// because a repaired event's receipt points to the receipt of its repair (receipt/R13).
 func (all receipts) read(ctx context.Context, f ReceiptFinder, container string, search func()) error {
 	for {
 		search()

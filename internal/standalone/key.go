@@ -88,8 +88,8 @@ func evaluatorFault(d delivery.Delivery, flag string) error {
 }
 
 // faultOnly returns err if the jq evaluator itself has failed (see evaluatorFault), and nil if the message is at fault.
-// A caller that tolerates an unreadable message must still return an evaluator failure. Ignoring it could
-// give the message another claim id than a healthy worker gives it.
+// It is for callers that tolerate an unreadable message. If they tolerated an evaluator failure too, they could derive
+// a different claim id from the message than a healthy worker does.
 func faultOnly(err error) error {
 	if _, ok := errors.AsType[*worker.DecoderFault](err); ok {
 		return err

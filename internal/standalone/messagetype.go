@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// NoType is the value of Options.TypeFrom with which messages have no type.
+// NoType is the value of Options.TypeFrom that makes the worker treat every message as having no type.
 const NoType = "none"
 
 // compileTypeFrom compiles Options.TypeFrom, and checks that it suits the worker's handlers and projections.

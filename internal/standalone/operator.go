@@ -53,7 +53,7 @@ type Bus interface {
 	ReadStored(encoded []byte) (delivery.Dead, error)
 	// CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
-	// Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits.
+	// Oldest returns when the oldest message in the entities started to wait, or the zero time if no message waits.
 	Oldest(ctx context.Context, entities ...string) (time.Time, error)
 }
 
@@ -67,7 +67,8 @@ type Claims interface {
 	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
 	// IndexKey adds an entry to that index, which retains it for at least the given time.
 	IndexKey(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
-	// RequireFormat returns an error that names the feature if the database's format version is below required.
+	// RequireFormat returns an error if the database's format version is lower than the required one. The error names
+	// the feature.
 	RequireFormat(ctx context.Context, required int, feature string) error
 }
 
@@ -131,7 +132,7 @@ func (o *Operator) warn(format string, args ...any) {
 type entityQueue struct {
 	deadletter.Queue
 	entity string
-	prefix string // starts the IDs of this queue's dead letters: "" or RetryPrefix
+	prefix string // the prefix of this queue's dead-letter IDs: "" or RetryPrefix
 }
 
 func (q entityQueue) Browse(ctx context.Context, from int64, limit int) ([]delivery.Dead, error) {

@@ -85,11 +85,12 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 	return b.run(ctx)
 }
 
-// startedRuns remembers which run a bulk replay has requested for each claim. A duplicate dead letter on a later page
-// requests the same run. By then the claim may have failed again, and the duplicate must not start yet another run.
+// startedRuns remembers which run a bulk replay has requested for each claim. If the replay later reaches a second dead
+// letter of that claim, it requests the same run again. Otherwise, if the task had already failed again, the second
+// dead letter would start yet another run.
 type startedRuns struct {
 	seed maphash.Seed
-	runs map[uint64]int // by a hash of the claim id, which takes far less memory
+	runs map[uint64]int // run numbers, keyed by a hash of the claim id, which needs far less memory than the id
 }
 
 func (s startedRuns) of(m deadletter.Message) int {

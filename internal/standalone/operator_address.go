@@ -32,7 +32,8 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 func (l *locator) signal(ctx context.Context, r SignalRequest) (wire.SignalReceipt, error) {
 	receipt, err := l.Operator.signal(ctx, r, l)
 	if e, _ := errors.AsType[SignalError](err); e.overtaken {
-		// The chosen task has just finished or run out of room. Try again: another may have the same key and type.
+		// The chosen task has just finished, or its claim has no room for more signals. Try again, because another task
+		// may have the same key and type.
 		return l.Operator.signal(ctx, r, l)
 	}
 	return receipt, err
@@ -63,7 +64,8 @@ func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
 	if err == nil {
 		err = l.searchIfNeeded(ctx)
 	}
-	if e, rejected := errors.AsType[SignalError](err); rejected && !e.Incomplete { // such as for a missing message type
+	// If the address itself is rejected, for example because it lacks a message type, report that no task has started.
+	if e, rejected := errors.AsType[SignalError](err); rejected && !e.Incomplete {
 		return false, nil
 	}
 	return len(l.tasks) > 0 || l.unknown, err
@@ -98,7 +100,7 @@ type locator struct {
 
 	// What survey has read last.
 	present *claim.Stored    // the claim with presentID, or nil
-	entries []claim.KeyEntry // the claims that the key index lists for to.Key
+	entries []claim.KeyEntry // the workflows that the key index (see claim.KeyEntry) lists for to.Key
 	tasks   []Found          // the started tasks with the requested key and message type
 	unknown bool             // a task that is not in tasks may be running with that key and type
 }
@@ -116,7 +118,7 @@ func (o *Operator) locate(setup registry.Setup, to Address) *locator {
 //
 //  1. the started task that already has the signal,
 //  2. a running task,
-//  3. a placeholder, if a task that cannot be identified may be running,
+//  3. a placeholder claim, if a running task has the key but its message type is unknown,
 //  4. a stopped task, which will reject the signal,
 //  5. a placeholder, which may not be stored yet.
 func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored, _ error) {
@@ -151,7 +153,8 @@ func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored
 // requested key and message type.
 func (l *locator) survey(ctx context.Context) (err error) {
 	l.present, l.entries, l.tasks, l.unknown = nil, nil, nil, false
-	if l.setup.TypeFrom == "" { // without -type-from, a started task with the present id is the only match
+	// Without -type-from, one read may be enough: if a task has started under the present id, no other task matches.
+	if l.setup.TypeFrom == "" {
 		switch present, err := l.Claims.Record(l.presentID).Read(ctx); {
 		case err == nil && !present.Claim.AwaitsMessage():
 			l.present, l.tasks = &present, []Found{{Type: l.messageType, Key: l.to.Key, Claim: &present}}
@@ -166,8 +169,9 @@ func (l *locator) survey(ctx context.Context) (err error) {
 	if l.present == nil && l.messageType == "" && l.setup.TypeFrom != NoType {
 		return l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
 	}
-	// Read the key index after the placeholder claim (l.present). A task is indexed before signals move to it from the
-	// placeholder, so in this order a signal that is being moved is found in one of the two claims.
+	// The order of the reads matters: first the placeholder claim (l.present), then the key index. A task is added to
+	// the index before the placeholder's signals move to it. So if a signal had already left the placeholder, the index
+	// lists the task that has it.
 	if l.entries, err = l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key); err != nil {
 		return err
 	}
@@ -181,8 +185,8 @@ func (l *locator) survey(ctx context.Context) (err error) {
 	return l.useFullKey(ctx)
 }
 
-// useFullKey handles a caller that passed only an event's id, although the full key starts with the event's source or
-// topic. If none of the tasks found has exactly the caller's key, it repeats the search with their full key.
+// useFullKey handles a caller that passed only an event's id, although the full key is "SOURCE ID" or "TOPIC ID". If
+// the search found only tasks with such a longer key, useFullKey repeats the search with that key.
 func (l *locator) useFullKey(ctx context.Context) error {
 	exact := slices.DeleteFunc(slices.Clone(l.tasks), func(f Found) bool { return f.Key != l.to.Key })
 	if len(exact) > 0 || len(l.tasks) == 0 {
@@ -200,8 +204,8 @@ func (l *locator) useFullKey(ctx context.Context) error {
 	return l.survey(ctx)
 }
 
-// receiver returns the started task whose claim already contains s, or nil. While another task is running, a task that
-// has failed without consuming s does not count, because it may never be replayed.
+// receiver returns the started task whose claim already contains s, or nil. It skips a task that has failed without
+// consuming s, if another task is running. The running task should get s, because the failed one may never be replayed.
 func (l *locator) receiver(s journal.Signal) *claim.Stored {
 	running := slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
 	for _, f := range l.tasks {
@@ -231,13 +235,14 @@ func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, e
 	}
 }
 
-// forward is called after s was stored in a placeholder claim, and returns the claim that has s now. A worker may have
-// just continued the task under a former id, and missed s. Such a worker first lists the task in the key index (see
-// claim.KeyEntry). So forward reads the index again and, if the task is there, moves s to it.
+// forward is called after s was stored in a placeholder claim, and returns the claim that has s now. It handles a race:
+// a worker that continues the task under a former id may have fetched the placeholder's signals just before s was
+// stored. That worker has already added the task to the key index (see claim.KeyEntry). So forward reads the index
+// again and, if the task is there, moves s to it.
 func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	// The signal may stay in the placeholder while its task runs unidentified. Signals are ordered by the second in
-	// which they were accepted, so wait a second. The caller's next signal, if sent by claim id, could otherwise
-	// overtake it.
+	// If a running task's message type is unknown, s may stay in the placeholder for a while. The caller's next signal
+	// could reach the task first, if it is sent by claim id. Signals are sorted by their time of acceptance, in whole
+	// seconds, so wait a second to give the next signal a later time.
 	if l.unknown {
 		if err := message.Pause(ctx, time.Second); err != nil {
 			return nil, err
@@ -286,8 +291,8 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 	return claim.Stored{Claim: c, WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
 }
 
-// checkNotHandlerName returns an error if the caller seems to have passed a handler's name as the message type:
-// workers have recorded message types for that handler, and none of them equals its name.
+// checkNotHandlerName returns an error if the caller seems to have passed a handler's name as the message type. For
+// example, the caller passes "ship", but workers have only recorded the type "OrderPlaced" for the handler "ship".
 func (l *locator) checkNotHandlerName(ctx context.Context) error {
 	scopes, err := l.Records.Scopes(ctx)
 	var seen []string

@@ -30,7 +30,7 @@ type Result struct {
 	deadletter.Message
 	Outcome   deadletter.Outcome
 	Err       error    // nil if Outcome is Done
-	Excluded  bool     // the dead letter was skipped because it must be selected explicitly; not a failure
+	Excluded  bool     // skipped, because the operator must select it explicitly, such as by its ID; not a failure
 	Remaining []string // the steps that run after a resolve
 }
 
@@ -77,10 +77,12 @@ func (e RemovalError) Unwrap() error { return e.Err }
 type bulkRun struct {
 	Action
 	o      *Operator
-	bulk   deadletter.Bulk[*Result] // the caller sets Plan and Discard
-	oneRun bool                     // reject a claim id if one of its dead letters is from a run other than the claim's last
+	bulk   deadletter.Bulk[*Result] // its Plan and Discard must be set before run is called
+	oneRun bool                     // fail if a claim id in IDs selects a dead letter that is not from the claim's last run
 
-	ahead      int // how many messages of the current queue were read, and not yet passed to a removal
+	// ahead counts the messages of the current queue that were read and are not yet being removed. A removal must lock
+	// them all to reach a later message.
+	ahead      int
 	notRemoved RemovalError
 }
 

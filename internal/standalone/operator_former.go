@@ -17,12 +17,12 @@ import (
 // An address is the message type and key to which a signal is sent (see Address). A claim's id is derived from them.
 //
 // A former task is one that started before -type-from was set. That flag changes the message's type, so the task's
-// claim id differs from the id that its address gives now. The key index (see claim.KeyEntry) lists the task under that
-// address once a worker has continued it, or a signal's sender has identified it (claim/C30). Duplicate messages with
-// different types may have started several former tasks that now have one address.
+// claim id can no longer be derived from its address. Instead, the key index (see claim.KeyEntry) maps the address to
+// the claim. The entry is added by a worker that continues the task, or by a signal's sender that finds the task
+// (claim/C30). Several former tasks may have one address, if duplicates of a message had different types.
 
-// surveyedRecords is a FindStore that reuses the claim and the key index entries that a locator has already read. It
-// reads the claims that those entries name from the primary replica, because a worker may have just continued them.
+// surveyedRecords is a FindStore that reuses the claim and the key index entries that a locator has already read. If
+// the index lists a claim, a worker may have just written that claim, so it is read from the primary replica.
 type surveyedRecords struct {
 	FindStore
 	locator *locator
@@ -44,12 +44,12 @@ func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.Ke
 	return r.locator.entries, nil
 }
 
-// searchIfNeeded queries for running tasks that a lookup by id misses: no worker has recorded their message type, and
-// the key index does not list them. The query loads every running claim. So it runs only if the tasks found so far
-// would reject the signal, or if an operator's command (l.thorough) has found no task.
+// searchIfNeeded queries for running tasks whose claim ids are unknown, because no worker has recorded their message
+// type and the key index does not list them. The query is costly: it loads every running claim. So it runs only if the
+// tasks found so far would reject the signal, or if an operator's command (l.thorough) has found no task.
 //
-// It is skipped if the task with the present id has completed, because workers then normally cancel that task's
-// duplicates under former ids instead of continuing them (worker/W8).
+// The query is skipped if the task with the present id has completed. Any task under a former id is then a duplicate,
+// which workers normally cancel instead of continuing it (worker/W8).
 func (l *locator) searchIfNeeded(ctx context.Context) error {
 	running := l.unknown || slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
 	if running || l.setup.TypeFrom == "" || len(l.tasks) == 0 && !l.thorough || l.presentStarted() && l.present.Claim.Stopped() {
@@ -74,7 +74,8 @@ func (l *locator) choose(s journal.Signal) *claim.Stored {
 	if len(l.tasks) == 0 {
 		return nil
 	}
-	order := func(f Found) string { // the task with the present id comes first
+	// Tasks of equal rank are ordered by claim id. The present id is trimmed to "", so that it sorts first.
+	order := func(f Found) string {
 		return strings.TrimPrefix(f.Claim.Claim.ID, l.presentID)
 	}
 	return slices.MinFunc(l.tasks, func(a, b Found) int {
@@ -131,12 +132,12 @@ func (l *locator) indexed(claimID string) bool {
 }
 
 // errTypeUnknown means that a running task's message type cannot be determined, because no copy of its message is
-// stored. A signal can wait in the placeholder claim: the worker that continues the task has the message, and fetches
-// the task's signals from there.
+// stored. A signal that may be for this task is then stored in a placeholder claim. The worker that next continues the
+// task learns the type from the message, and fetches the signal from the placeholder.
 var errTypeUnknown = errors.New("the task's message type is unknown")
 
-// hasType reports whether f, a claim with the requested key, also has the requested message type. Comparing the types
-// is not enough: a claim that was created before -type-from was set records the type as it was derived then.
+// hasType reports whether f, a claim with the requested key, also has the requested message type. f.Type alone cannot
+// decide that: if the claim was created before -type-from was set, its message may have another type now.
 func (l *locator) hasType(ctx context.Context, f Found) (bool, error) {
 	c := &f.Claim.Claim
 	switch {
@@ -155,8 +156,9 @@ func (l *locator) hasType(ctx context.Context, f Found) (bool, error) {
 	if c.Status == claim.StatusInProgress {
 		return false, errTypeUnknown
 	}
-	// The task is not running and has no stored message, so infer its message type from its handler's name. With -type,
-	// one handler runs every type, so the task then matches only if it has recorded no type.
+	// The task is not running and has no stored message. Assume that it has the requested type if its handler serves
+	// that type. With -type that proves nothing, because one handler serves every type. The task then matches only if
+	// its claim records no message type.
 	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 }
 
@@ -174,7 +176,8 @@ func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, err
 	if err != nil {
 		return "", err
 	}
-	m, err := reader.read(ctx, delivery.Delivery{Metadata: stored.Metadata, CorrelationID: stored.CorrelationID, Body: stored.Body}) // m is zero if the message has no type
+	// If the message has no type, read returns a zero m, so the result is "".
+	m, err := reader.read(ctx, delivery.Delivery{Metadata: stored.Metadata, CorrelationID: stored.CorrelationID, Body: stored.Body})
 	return m.messageType, faultOnly(err)
 }
 
@@ -191,10 +194,12 @@ func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Sign
 		return l.currentClaim(ctx, task.ID)
 	}
 	err := l.manager().MoveSignals(ctx, l.presentID, task.ID)
-	if err == nil && task.Stopped() { // s will be rejected, so it must not stay in the placeholder for a later task
+	// The task will reject s. Remove s from the placeholder, or a later task could get the rejected signal.
+	if err == nil && task.Stopped() {
 		err = l.withdraw(ctx, s)
 	}
-	if err == nil && l.present.Claim.FindSignal(s.ID) != nil { // a worker may have moved s to another task
+	// If s was already in the placeholder, a worker may have moved it to another task. Read the tasks again to find it.
+	if err == nil && l.present.Claim.FindSignal(s.ID) != nil {
 		err = l.survey(ctx)
 	}
 	if err != nil {

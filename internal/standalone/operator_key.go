@@ -72,7 +72,7 @@ type keyed struct {
 	id, claim string
 	run       int
 	rank      int
-	conflicts bool // its payload differs from that of the task with its key
+	conflicts bool // the message reuses a task's key with a different payload
 }
 
 // The values of keyed.rank. If a claim has several dead letters, IDsOf prefers those with the lowest rank.
@@ -88,7 +88,9 @@ func (o *Operator) byName(ctx context.Context, names []string) (map[string][]key
 	for _, name := range names {
 		found[name] = nil
 	}
-	r, err := o.read(ctx, Selection{}) // r.warn is not called: the action that follows gives the same warnings
+	// This read's warnings are not printed (r.warn), because the operator's action reads again and prints the same
+	// ones.
+	r, err := o.read(ctx, Selection{})
 	if err != nil {
 		return nil, err
 	}
@@ -115,13 +117,14 @@ type Pick struct {
 	One bool // pick only the first dead letter
 	Run int  // if set, pick only the dead letters of this run
 
-	// OnePayload rejects a key that has both a failed task and a message that conflicts with it. It is for an action
-	// that the operator may mean for either. A claim id or Run still selects the task.
+	// OnePayload rejects a key that has dead letters with different payloads: that of a failed task, and a message that
+	// reused its key. Set it if the operator's action could be meant for either. The operator can still select the task
+	// by its claim id, or with Run.
 	OnePayload bool
 }
 
-// IDsOf returns the IDs of the dead letters that have the given keys or claim ids. Each name must identify exactly
-// one task. A key may not, because messages of several types can share it.
+// IDsOf returns the IDs of the dead letters that have the given keys or claim ids. Each name must identify exactly one
+// task. It returns an AmbiguousError for a key that several tasks share, as messages of different types can.
 func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []string, err error) {
 	found, err := o.byName(ctx, names)
 	if err != nil {
@@ -153,8 +156,8 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 	return ids, nil
 }
 
-// CheckOnePayload returns an AmbiguousError if s, a selection by key, has both a failed task and a message with
-// another payload for that task.
+// CheckOnePayload returns an AmbiguousError if the key in s selects both the dead letter of a failed task and a message
+// that reused the task's key with another payload.
 func (o *Operator) CheckOnePayload(ctx context.Context, s Selection) error {
 	first := map[string]keyed{} // the first dead letter of each claim
 	return o.Each(ctx, s, func(m deadletter.Message) error {

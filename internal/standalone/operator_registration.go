@@ -2,8 +2,9 @@ package standalone
 
 import "errors"
 
-// UseRetryQueue is the advice for ErrNoTarget. It tells the operator to restart the worker before passing
-// --retry-queue, because a replay to a queue that nothing reads would only remove the dead letters.
+// UseRetryQueue is the advice for ErrNoTarget. It tells the operator to make the worker read a retry queue first.
+// Passing --retry-queue to taskctl alone would remove the dead letters, and send their replays to a queue that nothing
+// reads.
 const UseRetryQueue = "create a queue, restart the worker or projector with -retry-queue QUEUE, and repeat this command; pass --retry-queue only for a worker of an earlier release that already reads that queue"
 
 // ErrNoTarget rejects a replay from a subscription that has no retry queue.

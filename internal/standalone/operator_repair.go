@@ -26,19 +26,23 @@ func (o *Operator) requireRepairs(ctx context.Context, m deadletter.Message) err
 	}
 	err := o.Claims.RequireFormat(ctx, message.Format3, "a replay with another payload")
 	if m.Claim == nil && errors.Is(err, message.ErrRefused) {
-		return nil // The database format is stored in the claims container, which need not exist if there are only projections.
+		// The database format is stored in the claims container. A deployment with only projections need not have that
+		// container, so allow the repair although the format could not be read.
+		return nil
 	}
 	return err
 }
 
-// reserveRepair ensures that a dead letter without a claim is repaired with only one new body. If a claim exists,
-// the claim ensures that. The same body can be sent again after an interruption.
+// reserveRepair ensures that a dead letter without a claim is repaired with only one new body. It stores the digest of
+// the first new body, and rejects any other body. The same body can be sent again after an interruption. A dead letter
+// with a claim needs no reservation, because the claim gives the same guarantee.
 func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	if repaired.NewBody == nil || m.Claim != nil || o.Records == nil {
 		return nil
 	}
 	if err := o.predictSend(ctx, repaired); err != nil {
-		return err // Only one new body can be reserved per dead letter, so one that cannot be sent would block all further repairs.
+		// Do not reserve a body that cannot be sent. It would block every further repair of this dead letter.
+		return err
 	}
 	id := fmt.Sprintf("%s %d %d", strings.ToLower(m.Entity), m.Sequence, m.EnqueuedAt.UnixMilli())
 	digest := fmt.Sprintf("%x", sha256.Sum256(repaired.NewBody))

@@ -28,7 +28,7 @@ func (s *shop) firstRepairer() func(body string, dryRun bool) error {
 	}
 }
 
-// lostResponse sends a replay and reports a failure, so that its dead letter stays.
+// lostResponse is a Bus that sends a replay, but then reports an error. The dead letter is therefore not removed.
 type lostResponse struct{ standalone.Bus }
 
 func (b lostResponse) Resubmit(ctx context.Context, queue string, d delivery.Dead) error {
@@ -81,7 +81,8 @@ func TestOperatorRepair_AdvisesANewMessageOnlyWithProof(t *testing.T) {
 			s.send("orders", order(key))
 			original, err := s.op.Get(t.Context(), "1")
 			s.Must(err)
-			edited := order("corrected") // as the Azure portal resubmits it
+			// Resubmit the message as the Azure portal does: with an edited body, and the dead letter's properties.
+			edited := order("corrected")
 			edited.ApplicationProperties = original.Properties
 			s.send("orders", edited)
 			page, _, err := s.op.Page(t.Context(), deadletter.Filter{Reason: "RepairRejected"}, "", 1)

@@ -19,14 +19,15 @@ import (
 // RetryPrefix starts the ID of a dead letter of the retry queue.
 const RetryPrefix = "retry:"
 
-// searchTimeout limits a scan for the claims of messages that Service Bus dead-lettered.
+// searchTimeout limits a search of Cosmos DB for the claims of dead letters. The search is needed if Service Bus itself
+// dead-lettered a message, because the message then carries no claim id.
 const searchTimeout = 30 * time.Second
 
 // Selection specifies the dead letters to which an operator's command applies.
 type Selection struct {
 	IDs    []string // dead-letter IDs or claim ids; empty: all dead letters that match the filter
 	Filter deadletter.Filter
-	Only   map[string]bool // if set, limits the selection to these IDs, such as those of a dry run; some may be gone
+	Only   map[string]bool // if set, only these IDs are selected, such as those of a dry run; a missing one is no error
 	From   int64           // the first sequence number to read in each queue
 	Limit  int             // how many dead letters to read from each queue; 0: all
 }
@@ -35,7 +36,7 @@ type Selection struct {
 // from several runs. Nothing was changed.
 type SelectionError struct {
 	ID         string
-	AnotherRun bool // true: ID is a claim id that selects several runs; false: ID selects nothing
+	AnotherRun bool // true: ID is a claim id with a dead letter that is not from its last run; false: ID matches nothing
 	Key        bool // ID was interpreted as a key or claim id
 	Run        int  // the run number that the operator gave with the key; 0: any run
 }
@@ -207,7 +208,7 @@ func (o *Operator) read(ctx context.Context, s Selection) (r *reader, err error)
 	return r, err
 }
 
-// bounds returns the sequence numbers between which the selection lies in a queue.
+// bounds returns the first and last sequence number that must be read from q to find the selected dead letters.
 func (r *reader) bounds(q entityQueue) (from, through int64) {
 	if len(r.IDs) == 0 || len(r.claims) > 0 {
 		return r.From, math.MaxInt64
@@ -225,8 +226,8 @@ func (r *reader) bounds(q entityQueue) (from, through int64) {
 // because each search scans every claim.
 const searchBatch = 1000
 
-// scan peeks a range of sequence numbers. It calls visit with each batch of dead letters that may be selected, and
-// with the number of other messages that it skipped in that batch.
+// scan peeks a range of sequence numbers, in batches. For each batch, visit gets the dead letters that may match the
+// selection (see reader.candidate), and the number of other messages.
 func (r *reader) scan(ctx context.Context, q entityQueue, from, through int64, limit int, visit func(candidates []delivery.Dead, others int) error) error {
 	if from > through {
 		return nil

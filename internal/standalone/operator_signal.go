@@ -33,11 +33,11 @@ type SignalRequest struct {
 type SignalError struct {
 	Err        error
 	Unexpected bool   // the value has none of the fields that the workflow expects; SignalRequest.Force skips this check
-	Temporary  bool   // the task may accept the signal after a replay, or after Workflow.Continue has made room
+	Temporary  bool   // the task may accept the signal after a replay, or once Workflow.Continue has removed old signals
 	Incomplete bool   // the signal may still take effect; repeat the request with the same key
-	State      string // set if the signal was stored but its wake-up was not sent: the text of Err without the underlying cause
+	State      string // if the signal was stored but its wake-up was not sent: a sentence that says so, without the cause
 
-	overtaken bool // the task finished, or ran out of room, after it was chosen
+	overtaken bool // between the read of its claim and the write, the task finished or ran out of room for signals
 }
 
 func (e SignalError) Error() string { return e.Err.Error() }
@@ -54,9 +54,10 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 type recipient interface {
 	// find returns the claim for a signal. That may be a new placeholder claim, which is not in Cosmos DB yet.
 	find(ctx context.Context, s journal.Signal) (claim.Stored, error)
-	// forward is called after the signal was stored in a placeholder, and returns the claim that has it now.
+	// forward is called after the signal was stored in a placeholder. It returns the claim that now has the signal: the
+	// placeholder, or a task's claim to which the signal was moved.
 	forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error)
-	// shared reports, after find, whether the recipient may stand for several tasks.
+	// shared reports whether several tasks may match the signal's key and message type. Call it after find.
 	shared() bool
 }
 
@@ -80,7 +81,9 @@ func (a *claimAddress) find(ctx context.Context, s journal.Signal) (claim.Stored
 }
 
 func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	if a.locator == nil { // find read the task's own claim, which has since expired; a placeholder has replaced it
+	// There is no locator if find read the task's own claim. That claim has since expired, and a placeholder has
+	// replaced it.
+	if a.locator == nil {
 		a.locator = a.locatorOf(placeholder)
 	}
 	return a.locator.forward(ctx, placeholder, s)

@@ -341,8 +341,8 @@ func TestOperator_SharesAnErrorQueue(t *testing.T) {
 		time.Sleep(time.Second)
 		s.wantProgress(one)(s.op.Discard(t.Context(), byID("3")))
 		s.wantProgress(one)(s.op.Discard(t.Context(), byID("4")))
-		// Each removal has locked a message of another source in the error queue, which counts as a delivery.
-		// This removal must fail rather than bring that message to its MaxDeliveryCount.
+		// The message "foreign" is first in the error queue, so each removal above had to receive it, and raised its
+		// delivery count. This removal must fail rather than bring that message to its MaxDeliveryCount.
 		if p, err := s.op.Discard(t.Context(), byID("5")); p.Failed != 1 || !strings.Contains(fmt.Sprint(err), "MaxDeliveryCount of 5") {
 			t.Errorf("%+v, %v", p, err)
 		}

@@ -14,8 +14,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxMatched limits, by claim status, how many dead letters of each queue are peeked to check whether a late claim has
-// a dead letter, and so has not lost its message. On the Standard tier, each peeked message costs a throttling credit.
+// maxMatched limits how many dead letters of each queue a search for overdue claims peeks at. The limit depends on the
+// status of the claims. The search peeks because a claim that has a dead letter has not lost its message. On the
+// Standard tier, each peeked message costs a throttling credit.
 var maxMatched = map[claim.Status]int{claim.StatusInProgress: 500, claim.StatusFailed: 10_000}
 
 // Overdue is a claim whose message seems lost: it is unfinished and its next delivery is long overdue, or it is
@@ -48,8 +49,8 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 			status, late.Unsearched.UTC().Format(time.RFC3339))
 	}
 	var dead deadLettered
-	// A FAILED claim is overdue only if it has no dead letter, which is known only if all dead letters were read.
-	// Assume here that they will be. If reading them fails, deadErr is returned below.
+	// A FAILED claim counts as overdue only if all dead letters were read, and none belongs to it. Set AllRead before
+	// reading any, so that the first call of judge finds every candidate. If the read fails, deadErr is returned below.
 	late.AllRead = true
 	judge := func() (found []Overdue) {
 		for _, s := range late.Claims {
@@ -107,7 +108,8 @@ func (found deadLettered) read(ctx context.Context, q entityQueue, limit int) (i
 				incomplete = fmt.Errorf("%s is partitioned, so a peek may skip dead letters", q.entity)
 			}
 			switch id := property(d.Properties, delivery.PropertyClaim); {
-			// A dead letter of another source, or with one of these reasons, cannot continue a task.
+			// Ignore a dead letter of another source, or with one of these reasons: replaying it would not continue a
+			// task.
 			case d.Foreign, d.Reason == message.IdempotencyKeyReused, d.Reason == message.RepairRejected, d.Reason == message.InvalidMessage:
 			case id != "":
 				found.claims[id] = true

@@ -20,7 +20,8 @@ const MaxState = 512 << 10
 // maxEventKey limits the key that a receipt stores, in bytes.
 const maxEventKey = 2048
 
-// invalidEntity is the partition key under which a repair is recorded if the original event has no valid one.
+// invalidEntity stands in for the partition key of an event that has no valid one. If an operator repairs that event,
+// the repair is recorded in this partition.
 const invalidEntity = "oneeffect:invalid"
 
 // Projection is a user's projection, with its Go types erased.
@@ -31,7 +32,7 @@ type Projection struct {
 	CreateContainer  bool
 	OwnKey           bool // the Event function sets the key, so the message needs none
 	Sends            bool // its events have outgoing messages
-	// Event decodes a payload. It sets Entity, Version and Effect.
+	// Event decodes a payload, and sets the fields Entity, Version and Effect of the event that it returns.
 	Event func(payload jsontext.Value) (receipt.Event, error)
 }
 
@@ -59,8 +60,8 @@ func (p Projection) validate() error {
 	return nil
 }
 
-// event builds the receipt.Event for a payload. key is ignored if the projection computes its own keys. If only the
-// partition key is invalid, it returns both the error and an event whose Entity is invalidEntity.
+// event builds the receipt.Event for a payload. key is ignored if the projection computes its own keys. If the event is
+// valid except for its partition key, it is returned along with the error, with Entity set to invalidEntity.
 func (p Projection) event(payload jsontext.Value, messageType, key string) (receipt.Event, error) {
 	e, err := guard(func() (receipt.Event, error) { return p.Event(payload) })
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// format2 imitates a database at format version 2, which 0.2.0 workers may still use.
+// format2 imitates a database that is still at format version 2, the format that 0.2.0 workers support.
 type format2 struct{ standalone.Claims }
 
 func (format2) RequireFormat(_ context.Context, required int, feature string) error {

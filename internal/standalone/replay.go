@@ -17,7 +17,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	t.Run = max(run, 1)
 	t.Signals, t.WakeUp = d.WakeUp()
-	claimID := d.RepairedClaim() // the claim that the message must belong to, if any
+	claimID := d.RepairedClaim() // if the message is a repair, the original's claim; the edit must not change that id
 	switch failed := d.FailedRun(); {
 	case !d.Resubmitted():
 		t.Asserted = property(d.Properties, delivery.PropertyAsserted) == "true"
@@ -30,7 +30,9 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 		}
 	case failed.Run == 0: // the message was dead-lettered without a failed claim, so there is no run to reopen
 	case failed.Consumer != c.options.Consumer:
-		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // Another subscription's dead letter was resubmitted. This consumer treats it as a duplicate, not a replay.
+		// Another subscription's dead letter was resubmitted to the topic, so this consumer got a copy too. Treat the
+		// copy as a duplicate, not as a replay.
+		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", ""
 	default:
 		claimID, t.Resubmitted = failed.Claim, true
 		t.Run = min(failed.Run, execution.MaxRuns-1) + 1 // capped, because a tool may resubmit the message in a loop
@@ -55,10 +57,10 @@ func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 	if len(refs) == 0 || p != nil && p.Container == refs[0].Container {
 		return false
 	}
-	// Without the repair property, another route does not prove an edit: a dead letter that a tool resubmits to a topic
-	// also reaches other subscriptions, which have their own routes. So look up the type that the dead letter had when
-	// it was rejected. The message was edited only if this consumer routes that type to the container of the projection
-	// that rejected it.
+	// The route differs from the projection that rejected the event. With the repair property, that proves an edit.
+	// Without it, the message may be another subscription's dead letter, which a tool has resubmitted to the topic. To
+	// tell, route the type that the message had when it was rejected. If this consumer routes that type to the
+	// rejecting projection's container, then an edit has changed the route.
 	formerType := d.Text(delivery.PropertyType)
 	former := c.routes[c.route([]string{formerType})]
 	return d.Text(delivery.PropertyRepair) != "" || formerType != "" && former != nil && former.Container == refs[0].Container

@@ -30,9 +30,9 @@ func (c *Consumer) unverifiedKey(ctx context.Context, d delivery.Delivery, key s
 	return err != nil || other != key, faultOnly(err)
 }
 
-// rejectUnverified runs instead of the projection's function if the event's key depends on a MessageId that a
-// resubmitting tool may have changed. It rejects the event. A duplicate is still recognised, because the recorder
-// looks for a receipt before it reports the rejection.
+// rejectUnverified rejects an event whose key depends on a MessageId that a resubmitting tool may have changed. It runs
+// instead of the projection's function. An event that already has a receipt still counts as a duplicate, because the
+// recorder looks for a receipt before it reports the rejection.
 func rejectUnverified(jsontext.Value) (jsontext.Value, error) {
 	return nil, &receipt.Rejection{Reason: message.ClaimMissing, Err: errors.New(unverifiedAdvice)}
 }

@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// recentKeys is the minimum number of keys that are remembered to find conflicts in a JSON Lines file. It far exceeds
-// one batch, whose rows are submitted concurrently. For rows in different batches, the API rejects the later one.
+// recentKeys is how many of the latest keys, at least, are remembered to find conflicts in a JSON Lines file. That is
+// far more than one batch, whose rows are submitted concurrently. Rows that are further apart are in different batches,
+// so if they conflict, the API rejects the later row.
 const recentKeys = 250_000
 
 // conflicts finds rows that repeat the id or key of an earlier row with different values. It stores only hashes.

@@ -133,16 +133,16 @@ func (o Options) fill(row *Row, text []byte) {
 	switch {
 	case !isPayload || o.Accept.has(row.Line) || row.KeyColumn != "":
 	case row.List != nil && row.List.IsPage:
-		// The error does not suggest editing the row to remove the object around the list. Idempotency keys are derived
-		// from a row's content, so that edit would change them.
+		// The message below deliberately does not advise editing the row down to the bare list. Idempotency keys are
+		// derived from a row's content, so that edit would change the keys.
 		row.Err = fmt.Errorf(`it looks like one page of a list: put it in a file of its own to submit each element of "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
 	case jsontext.Value(text).Kind() == '{':
 		row.Warning = listWarning(text)
 	}
 }
 
-// submission reads one JSON value. With Options.Type the value is the payload, unless it
-// has a field named payload or tasks.
+// submission parses one JSON value, normally as a whole submission. The value is only a payload if Options.Type is set
+// and the value has no field named "payload" or "tasks".
 func (o Options) submission(text []byte) (s client.Submission, isPayload bool, err error) {
 	if !utf8.Valid(text) {
 		return s, false, errors.New(notUTF8)

@@ -68,7 +68,7 @@ func (e lineEnd) String() string { return [...]string{lf: "\n", cr: "\r", crlf: 
 // lineEnds turns CR and CRLF into LF, and replaces the lines that --skip-lines names with empty ones.
 type lineEnds struct {
 	skip     Lines
-	remember bool // record each line's end in original
+	remember bool // whether to record the original line ends below
 
 	original []lineEnd // how each line ended in the file
 	ended    int       // the number of complete lines so far

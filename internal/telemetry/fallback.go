@@ -29,8 +29,8 @@ func consoleIsFallback(getenv func(string) string) (bool, error) {
 const (
 	confirmAfter   = 100 * time.Millisecond // the delay before log records are flushed; a kill during it loses them
 	confirmTimeout = 2 * time.Second
-	// maxUnconfirmed limits the log lines that wait for their export. The OpenTelemetry SDK drops the oldest records
-	// when its queue is full, so the limit is low enough for that queue to hold twice as many.
+	// maxUnconfirmed limits the log lines that wait for their export. It is at most half the size of the OpenTelemetry
+	// SDK's queue, because the SDK drops the oldest records when that queue is full.
 	maxUnconfirmed = 512
 )
 
@@ -87,7 +87,7 @@ func (f *fallback) confirm() {
 	added := f.scheduled
 	f.exporting, f.unconfirmed, f.scheduled = f.unconfirmed, nil, false
 	f.mu.Unlock()
-	if !added { // flushing an empty queue would not show whether the collector works
+	if !added { // flushing an empty queue would succeed even if the collector is down, and wrongly clear f.failing
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)

@@ -235,7 +235,7 @@ func TestOTLP_ExportsSpanOverGRPC(t *testing.T) {
 	_, span := p.Traces.Tracer("test").Start(t.Context(), "send task-events")
 	span.End()
 	stopping, cancel := context.WithCancel(t.Context())
-	cancel() // a service calls Shutdown after its context is cancelled
+	cancel() // Shutdown must export even with a cancelled context, which is how a service calls it
 	if err := p.Shutdown(stopping); err != nil {
 		t.Fatalf("shut down: %v", err)
 	}

@@ -79,7 +79,7 @@ type BulkResponse struct {
 	Done    int          `json:"done"`
 	Skipped int          `json:"skipped"`
 	Failed  int          `json:"failed"`
-	Total   int          `json:"total,omitzero"` // the most results that all responses together can have; only in the first response
+	Total   int          `json:"total,omitzero"` // an upper limit for the number of results of the whole action; only in the first response
 	Results []BulkResult `json:"results"`
 	Next    *BulkRequest `json:"next,omitzero"`
 }
@@ -144,7 +144,7 @@ type Eligibility struct {
 	Barred bool `json:"barred,omitzero"`
 	// NoClaim reports that the task has no claim, and so cannot be resolved.
 	NoClaim bool `json:"noClaim,omitzero"`
-	// TooEarly reports that NotBefore has not passed, by the clock that the orchestrator checks.
+	// TooEarly reports that NotBefore has not passed. The orchestrator judges that by the clock of Cosmos DB.
 	TooEarly bool `json:"tooEarly,omitzero"`
 	// Correction is set if the task may have failed because an operator resolved an earlier step with a wrong value.
 	Correction Correction `json:"correction,omitzero"`

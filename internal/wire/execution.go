@@ -52,7 +52,7 @@ type Attempt struct {
 	End    string    `json:"end"`                   // how it ended; empty while it runs
 	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
 	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
-	Lease  int       `json:"leaseSeconds,omitzero"` // this attempt's lease duration; set only if the next attempt's differs
+	Lease  int       `json:"leaseSeconds,omitzero"` // this attempt's lease duration; set only if the next attempt had a different one
 	KeyRun int       `json:"keyRun,omitzero"`       // the run in which a replay or repair chose new idempotency keys, if any
 
 	Wait  string `json:"wait,omitzero"`  // the sleep or wait for a signal with which the attempt ended
@@ -72,8 +72,10 @@ type Call struct {
 }
 
 // Finished is the data of the notification that an execution has reached a final state. It carries no payload, result
-// value or error text: subscribers read those from the API. client.Notification was released with a field of an unnamed
-// struct type. Finished is an alias so that it stays identical to that type, including its tags.
+// value or error text: subscribers read those from the API.
+//
+// Finished must remain an alias, with exactly these fields and tags. client.Notification was released with a field of
+// this unnamed struct type, and any other type would change the public API.
 type Finished = struct {
 	ExecutionID     string    `json:"executionId,omitzero"`
 	OrchestrationID string    `json:"orchestrationId,omitzero"`

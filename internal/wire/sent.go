@@ -12,7 +12,8 @@ type Sent struct {
 	// KeyIn is what carried Key: a header's name, "body field /NAME" or "MessageID". If it is
 	// empty, the handler was given Key and decided how to send it.
 	KeyIn string `json:"keyIn,omitzero"`
-	// Downstream is the method and URL without secrets or payload values, the host that a Go handler called, or a queue or topic.
+	// Downstream is where the call went. It is an HTTP method and URL, without secrets or payload values. For a Go
+	// handler it is the host that was called, and for a sent message it is the queue or topic.
 	Downstream string `json:"downstream,omitzero"`
 }
 

@@ -43,7 +43,9 @@ type WorkflowEntry struct {
 	Resolution    StepResolution `json:"resolution,omitzero"`     // set if an operator supplied the step's result
 	SentBy        string         `json:"sentBy,omitzero"`         // for a signal: who sent it
 	Signal        string         `json:"signal,omitzero"`         // the name of the signal, if it differs from that of the wait
-	ConsumedBy    string         `json:"consumedBy,omitzero"`     // for an ignored signal: the claim id of the duplicate task that consumes it
+	// ConsumedBy is set if this task ignored a signal because another task with the same type and business key consumes
+	// it. It is that task's claim id.
+	ConsumedBy string `json:"consumedBy,omitzero"`
 }
 
 // Rejection is the error that a workflow got from a step.
@@ -62,8 +64,8 @@ type StepResolution struct {
 	At     time.Time `json:"at"`              // when the step was resolved
 }
 
-// PendingEntry is the step or wait that a workflow has reached and not finished. When a sleep
-// is over or the signal has arrived, the execution waits as "queued" until a worker continues.
+// PendingEntry is the step or wait that a workflow has reached and not finished. When a sleep is over or the signal has
+// arrived, the execution's reason for waiting is "queued" until a worker continues the workflow.
 type PendingEntry struct {
 	Name   string    `json:"name"`
 	Kind   string    `json:"kind"`

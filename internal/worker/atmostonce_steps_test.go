@@ -103,8 +103,9 @@ func TestSeveralAtMostOnce_AloneNeedsFormat3AndItsFields(t *testing.T) {
 	}
 }
 
-// A claim without a stored list of steps can name only one non-idempotent step. Any other step may have been called
-// with a key, so a handler that now declares that step non-idempotent must not call it again.
+// Step b times out while it is idempotent, and a new handler then declares it non-idempotent. The claim has no list of
+// steps, and so can name only one non-idempotent step, here a. Any other step may already have been called with a key,
+// so the worker must not call b again.
 // Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
 func TestSeveralAtMostOnce_ClaimWithoutAPlanIsNotAdopted(t *testing.T) {

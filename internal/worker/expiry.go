@@ -13,8 +13,9 @@ import (
 )
 
 // A message's expiry ends only that message, not its task (worker/W9). The worker still acquires the claim for an
-// expired message: a read may be stale, so only that write proves that the task has had no effect. The worker then
-// releases the claim without failing it, and dead-letters the message. So a resend or a replay can still run the task.
+// expired message, to prove that the task has had no effect. Merely reading the claim could return a stale version. The
+// worker then releases the claim without failing it, and dead-letters the message. So a resend or a replay can still
+// run the task.
 
 // tooLate returns a reason if the message has expired and its task must not start, and otherwise "". A task that
 // has or may have an effect continues, and so does a workflow that has waited. A handler's goroutine may call tooLate.
@@ -37,8 +38,8 @@ func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
 	return p
 }
 
-// unlessExpired applies the message's expiry to a planned retry. If the message has expired, it is dead-lettered
-// instead. Otherwise the retry is due by the expiry at the latest. The retry of a task that has started is unchanged.
+// unlessExpired applies the message's expiry to a planned retry, but only if the task has not started. If the message
+// has expired, it is dead-lettered instead. Otherwise the retry's delay is cut so that it ends by the expiry.
 func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) delivery.Settlement {
 	switch {
 	case !c.Unstarted():
@@ -49,8 +50,9 @@ func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) deliv
 	return a.delivery.ByExpiry(retry)
 }
 
-// admitExpired admits an expired message that Admission has postponed, if its task seems not to have started. The
-// worker must then make no call, but can dead-letter the message without waiting for the pause or outage to end.
+// admitExpired reports whether to handle a message now, although Admission has postponed it. That is so if the message
+// has expired and its task seems not to have started. The worker can then dead-letter it without waiting for the pause
+// or outage to end. The attempt gets a closedPermit, so that it cannot make a call.
 func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
 	if !a.delivery.Expired() {
 		return false

@@ -15,9 +15,10 @@ import (
 type Former struct {
 	ID      string
 	Payload jsontext.Value
-	// SameKey reports that ID was derived from the task's correct key, so a claim with that id applies even
-	// if its payload differs. It is false if release 0.2.0 decoded the message wrongly and so derived another key, for
-	// example by ignoring a CorrelationId that was not a string. Unrelated messages may share such a key.
+	// SameKey reports that ID was derived from the same business key as the task's present id. A claim under ID then
+	// counts even if its payload differs. SameKey is false if release 0.2.0 decoded the message wrongly and so derived
+	// another key, for example by ignoring a CorrelationId that was not a string. Unrelated messages may share such a
+	// key.
 	SameKey bool
 }
 
@@ -54,12 +55,12 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		return true, err
 	}
 	matches := stored.Matches("", former.Payload)
-	own = matches || t.Run > 1 // a replay may correct the payload
+	own = matches || t.Run > 1 // a replay owns the claim even if the payloads differ, because it may be a repair
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// The task has a claim under a former id. The sender of a signal finds that id in the index of business keys,
-		// and without an index entry stores the signal under the task's present id. So write the entry before reading
-		// the present id's claim below. In the other order, a signal that is stored between the read and the write
-		// would be missed.
+		// Record the former id in the index of business keys, so that signals reach the former claim. Until this entry
+		// exists, senders may store signals under the task's present id. So write the entry before reading the
+		// present id's claim below. In the other order, a signal that is stored between the read and the write would be
+		// missed.
 		if own && a.handler != nil && a.handler.Workflow != nil {
 			if err := a.indexKey(ctx, former.ID, claim.EarlyRetention); err != nil {
 				return false, err
@@ -67,10 +68,11 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
-		//     The former claim is then cancelled, unless Supersede finds that it must run to its end.
+		//     The former claim is then cancelled, unless a signal or its compensations require it to run to its end.
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
-		// A repair or replay must not repeat the resend's effect, even if their payloads differ. It is then a conflict.
+		// A repair or replay must not repeat the effect of a resent message. So it treats the present claim as the same
+		// task even if the payloads differ. A different payload is then dead-lettered as a conflict.
 		restarts := t.Repair != nil || t.Run > stored.Run || t.Resubmitted && stored.Status != claim.StatusInProgress
 		same := present != nil && !present.AwaitsMessage() && (restarts || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
 		completed := same && present.Status == claim.StatusCompleted
@@ -115,9 +117,9 @@ func (w *Worker) formerClaim(ctx context.Context, formers []Former) (Former, *cl
 	return FormerClaim(ctx, w.Claims.ReadPrimary, formers)
 }
 
-// FormerClaim looks for a task's claim under the ids that an earlier release or configuration gave it. It returns
-// the first Former whose claim has a matching payload, and that claim. Failing that, it returns the first Former
-// that has SameKey set and any claim. read must return nil if an id has no claim.
+// FormerClaim looks for a task's claim under the ids that an earlier release or configuration gave it. It returns the
+// first Former whose claim has a matching payload, and that claim. Failing that, it returns the first Former that has
+// SameKey set and has a claim, whatever its payload. The callback must return nil if an id has no claim.
 func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) (*claim.Claim, error), formers []Former) (found Former, c *claim.Claim, err error) {
 	for _, f := range formers {
 		stored, err := read(ctx, f.ID)

@@ -108,7 +108,8 @@ func TestReject_NamesTheFormerClaim(t *testing.T) {
 }
 
 // A stopped worker's late request creates a claim under the former id, after the task has started under its present id.
-// That claim records no work, so the task keeps its present id and key, although worker/W8 prefers a former claim.
+// That claim records no work, so the task keeps its present id and key, although a claim under a former id normally
+// takes precedence (worker/W8).
 func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)
@@ -150,7 +151,8 @@ func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) {
 	})
 }
 
-// A former claim that a resend has superseded is cancelled, but not before its lease has expired (worker/W8).
+// A resend of a message completes under the present id. The unfinished claim under the former id is then cancelled, but
+// not before its lease has expired (worker/W8).
 func TestFormer_IsCancelledAfterACompletedResend(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)
@@ -175,8 +177,9 @@ func TestFormer_IsCancelledAfterACompletedResend(t *testing.T) {
 	})
 }
 
-// A failed former task makes no call after a resend has completed, even if it has a signal. Its claim is cancelled, and
-// a replay or repair with another payload than the resend's is dead-lettered as a conflict (worker/W8).
+// A task fails under its former id, and a resend of its message completes under the present id. A replay or repair of
+// the failed task then makes no call, even if the task has a signal, and its claim is cancelled. If the payload differs
+// from the resend's, the message is dead-lettered as a conflict (worker/W8).
 func TestFormer_FailedTaskDoesNotRepeatACompletedResend(t *testing.T) {
 	for name, c := range map[string]struct {
 		resent, replayed string

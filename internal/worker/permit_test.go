@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// fakeGate is a fake Admission and its Permit. It exempts calls that time out from the retry limit.
+// fakeGate is a fake Admission, and also the Permit that it grants. Under that Permit, a call that times out does not
+// count towards the retry limit.
 type fakeGate struct {
 	closed  bool
 	wait    time.Duration
@@ -68,8 +69,8 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 
 func (g *fakeGate) Postpone(_ context.Context, s delivery.Settlement) delivery.Settlement { return s }
 
-// A workflow's wait extends the notAfter in its claim. A message without that extension must still obey a pause,
-// a circuit breaker or a limit.
+// A message that is past its own notAfter can still run, because a workflow's wait extends the notAfter in the claim.
+// Such a message must obey a pause, a circuit breaker or a limit like any other.
 func TestPermit_IsRequiredForAMessagePastItsNotAfter(t *testing.T) {
 	for gate, want := range map[*fakeGate]int{{closed: true}: 0, {wait: time.Minute}: 0, {}: 1} {
 		withEnv(t, func(t *testing.T, b *env) {

@@ -17,10 +17,15 @@ import (
 // The backoffs of deliveries that make no progress. During a one-hour outage, a task is retried about twenty times.
 // It runs within five minutes of the outage's end.
 var (
-	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // handlerBackoff spaces a task's retries until it reaches a worker that has its handler.
-	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after hopLimit retries failed to reach a worker that has the handler; that worker may only be busy
-	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after a Cosmos DB error, or a failure to publish an event
-	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal that a wake-up message announces
+	// handlerBackoff spaces a task's retries until it reaches a worker that has its handler.
+	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}
+	// handOnBackoff applies if another worker is known to have the handler, but hopLimit quick retries have not reached
+	// that worker. Its first delays are short, because that worker may only be busy.
+	handOnBackoff = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25}
+	// outageBackoff applies after a Cosmos DB error, or a failure to publish an event.
+	outageBackoff = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}
+	// wakeUpBackoff applies if a wake-up message arrives before its signal is visible in the claim.
+	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
 
@@ -118,12 +123,13 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Kind == claim.Rejected:
 		return a.deadLetter(state.Reason, rejections[state.Reason])
 	case state.Kind != claim.Busy:
-		return delivery.Settlement{} // a bug: the receiver logs it and lets the lock expire
+		// Only a bug leads here. The receiver logs an empty Settlement, and lets the message's lock expire.
+		return delivery.Settlement{}
 	case a.redundant() && state.Reason != claim.WaitHandlerChanged:
-		// This message is an extra copy from the reconciler, so drop it. If the task's handler has changed, the message
-		// is retried instead: it may take several deliveries to reach a worker that still has the previous handler.
+		// This message is an extra copy from the reconciler, so drop it. WaitHandlerChanged is excluded because such a
+		// task may need several deliveries to reach a worker that still has its previous handler.
 		return delivery.Done()
-	case state.Reason != "": // the task waits for another worker
+	case state.Reason != "": // this worker's handler is missing or has changed, so the task waits for another worker
 		return a.retryWith(outageBackoff)
 	}
 	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(a.untilNextPoll(state))))
@@ -175,9 +181,9 @@ func (a *attempt) superseded(state claim.State) bool {
 		state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals, a.delivery.BrokerNow())
 }
 
-// outlivedWorkflow reports whether this is the message that was scheduled for the timeout of a workflow's wait, and it
-// arrives long after another message finished the workflow. The execution may have expired since, so no event is
-// published.
+// outlivedWorkflow reports whether this message was scheduled for the timeout of a wait, but arrives long after another
+// message finished the workflow. The caller then publishes no event, because the execution that the event would update
+// may have expired.
 func (a *attempt) outlivedWorkflow(c *claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Carrier == a.delivery.OriginalID || a.delivery.NotAfter.IsZero() || len(c.Attempts) == 0 {
 		return false
@@ -209,12 +215,13 @@ func (a *attempt) deadLetter(reason, description string) delivery.Settlement {
 	return s
 }
 
-// mark records the failed run on a dead letter of an existing queue, so that resubmitting the dead letter starts the
-// next run (claim/C22). An execution's dead letter is not marked, because only the orchestrator starts its runs.
+// mark records on a dead letter which run has failed. If that dead letter is resubmitted, the mark makes the worker
+// start the next run (claim/C22). Only dead letters of an existing queue are marked, because only the orchestrator
+// starts the runs of an execution.
 func (a *attempt) mark(s *delivery.Settlement, c *claim.Claim) {
 	if a.task.Source.HasExecution {
 		return
 	}
 	s.Failed = delivery.FailedRun{Claim: c.ID, Run: c.Run, Consumer: a.task.Origin.Consumer}
-	s.Run = c.Run // the dead letter names the claim's run, even if the message is from an earlier one (claim/C24)
+	s.Run = c.Run // the dead letter names the claim's run, even if the message belongs to an earlier run (claim/C24)
 }

@@ -116,7 +116,7 @@ func TestTelemetry_ReportsUnprocessedMessage(t *testing.T) {
 	})
 }
 
-// A renewal, a failed renewal, a fenced write and a panic are each counted.
+// Each of these is counted: a lease renewal, a failed renewal, a write that is rejected after a takeover, and a panic.
 func TestMetrics_CountLeaseEvents(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		reader := sdkmetric.NewManualReader()

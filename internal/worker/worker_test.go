@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// These tests cover cases that test/sim cannot reach individually.
+// These unit tests cover cases that the simulation in test/sim cannot test in isolation.
 
 // Each state of a claim has its settlement. A failure is dead-lettered only once it is published (worker/D1), and
 // retries after an error end at notAfter (worker/W3).

@@ -51,7 +51,8 @@ func TestWorkflow_ValueThatACorrectedFunctionReadsCannotBeResolved(t *testing.T)
 }
 
 // A signal arrives during step a, so the worker's copy of the claim lacks it. The next wait (#s) has a timeout of zero,
-// but must still get the signal: a wait writes the claim before it times out, which reveals the signal (claim/C17).
+// but must still get the signal. A wait writes the claim before it times out. That write fails its ETag check, so the
+// worker reads the claim again and finds the signal (claim/C17).
 func TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout(t *testing.T) {
 	withFlow(t, "a #s", func(_ *testing.T, f *flowEnv) {
 		f.during = func(string) { f.signal("s", "true") }

@@ -19,12 +19,12 @@ import (
 // its message that could be sent as a wake-up.
 const (
 	pollInPlace   = 5 * time.Second  // for a message that stays locked while it waits; a poll costs one read
-	pollMoved     = 15 * time.Second // for a wait that started before the subscription had a retry queue
+	pollMoved     = 15 * time.Second // for a wait that began in place, before the subscription had a retry queue
 	pollScheduled = 5 * time.Minute  // for a message that is too large to store
 )
 
-// maxMovedBody is the largest message body for which a workflow polls for signals as often as pollMoved. The size
-// matters because each poll schedules a new copy of the message. It equals the message size limit of the Standard tier.
+// maxMovedBody is the largest message body for which the short interval pollMoved is used. The size matters because
+// each poll schedules a new copy of the message. The value is the message size limit of the Standard tier.
 const maxMovedBody = 256 << 10
 
 // prepareWakeUp stores a copy of the message before a workflow on an existing queue waits for a signal, so that
@@ -81,9 +81,8 @@ func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 		return state.Wait
 	case a.delivery.InPlace:
 		return min(state.Wait, pollInPlace)
-	// The workflow's wait probably started before the subscription had a retry queue, so the claim has no stored
-	// message from which to send a wake-up. Only a worker that holds the claim could store that message now, so keep
-	// polling the claim for the signal.
+	// The wait probably began in place, before the subscription had a retry queue, so no copy of the message was stored
+	// for a wake-up. This worker cannot store one now, because it does not hold the claim. So keep polling often.
 	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody:
 		return min(state.Wait, pollMoved)
 	}

@@ -41,7 +41,7 @@ func serve(t *testing.T, f func(handler.Ask) error) (requested string, end Event
 func TestRun_PassesRepliesAndTheError(t *testing.T) {
 	declined := errors.New("declined\nby the bank")
 	requested, end := serve(t, func(ask handler.Ask) error {
-		defer step(ask, "deferred") // a deferred request is served during an ordinary return
+		defer step(ask, "deferred") // this step must run too, because the function returns normally
 		if step(ask, "a").Patched {
 			step(ask, "b")
 		}
@@ -112,7 +112,7 @@ func TestLeave_EndsAFunctionThatWasTooSlow(t *testing.T) {
 	rounds := 0
 	_, end := serve(t, func(ask handler.Ask) error {
 		time.Sleep(2 * Patience)
-		for ; rounds < 1000; rounds++ { // a polling loop, which would spin if Ask returned
+		for ; rounds < 1000; rounds++ { // the first request must end this goroutine, or such a polling loop would spin
 			step(ask, "poll")
 		}
 		return nil

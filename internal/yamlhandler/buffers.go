@@ -11,20 +11,22 @@ import (
 
 // Limits of the bodies that one worker's calls have in memory at the same time.
 const (
-	unreserved      = 128 << 10 // bytes of each body that need no reservation; also the unit in which a response reserves
+	// unreserved is how many bytes of each body need no reservation. A longer response reserves memory in units of the
+	// same size.
+	unreserved      = 128 << 10
 	requestBuffers  = 16 << 20
 	responseBuffers = 16 << 20
 )
 
 var errNoMemory = errors.New("other calls were using the memory for large bodies")
 
-// bufferLimits limits the memory for large HTTP bodies, by making calls wait for each other even below the concurrency
-// limit. A call waits for memory to read its response for at most half of its remaining time, and then exceeds the
-// limit. The downstream has processed the request by then, and a timeout would make the call's outcome unknown.
+// bufferLimits limits the memory for large HTTP bodies. A call may have to wait for memory even below the concurrency
+// limit. To read a response, it waits for at most half of its remaining time, and then reads despite the memory limit.
+// Waiting longer could time out a call that the downstream has processed, which would make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
 	units    chan struct{} // a semaphore for memory; a response acquires more units as its body arrives
-	overflow chan struct{} // lets one response finish when partly read responses hold all the memory
+	overflow chan struct{} // lets one response exceed the limit, so that partly read responses cannot deadlock
 }
 
 func newBufferLimits() *bufferLimits {
@@ -111,7 +113,7 @@ func (r *reservation) grow() {
 		r.overflow = true
 	case <-r.waitTimeout:
 		r.exempt = true
-	case <-r.done: // cancelled: stop waiting for memory, because a body that has arrived can still be read
+	case <-r.done: // the call is cancelled, but its body may have arrived already, so read it despite the limit
 		r.exempt = true
 	}
 }

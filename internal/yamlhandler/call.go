@@ -143,8 +143,8 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, raw, request.url, in)
 	}
-	// The first failure of a non-idempotent call is final. In a workflow, package journal applies that rule instead,
-	// because it must first distinguish a rejection from a request to wait.
+	// A non-idempotent call that was sent is not retried. In a workflow, leave that decision to package journal, which
+	// must first see whether the downstream rejected the call or only asked the worker to wait.
 	if !d.Idempotent && o.Cause != handler.NotSent && !h.inWorkflow {
 		if o.Retry = handler.Final; o.Cause == handler.Conflict {
 			o.Cause = 0

@@ -70,8 +70,8 @@ func respondOK(c net.Conn) bool {
 	return err == nil
 }
 
-// wrappedPool makes even a non-idempotent call reuse connections. httpcall.Unpooled turns reuse off only for a
-// transport whose type is *http.Transport.
+// wrappedPool makes even a non-idempotent call reuse connections. It hides the type *http.Transport from
+// httpcall.Unpooled, which would otherwise turn reuse off.
 type wrappedPool struct{ *http.Transport }
 
 func pooled(t *testing.T) wrappedPool {

@@ -25,9 +25,9 @@ import (
 
 // Options are the handlers' dependencies.
 type Options struct {
-	// Transport sends the requests; its owner closes its idle connections. An
-	// *http.Transport is copied for tls settings and for non-idempotent calls. Any other
-	// type is used as it is, and must not resend a request. Nil means no pooling.
+	// Transport sends the requests. If it is nil, connections are not pooled. The caller closes its idle connections.
+	// An *http.Transport is cloned and adjusted for calls that have tls settings or are not idempotent. Any other
+	// RoundTripper cannot be adjusted, and must itself never resend a request.
 	Transport http.RoundTripper
 
 	UserAgent     string
@@ -61,8 +61,7 @@ func LoadFile(path string, o Options) (Loaded, error) {
 	return Load(path, file, o)
 }
 
-// Load creates the handlers that r declares. It reports all errors at once, each
-// with name and line.
+// Load creates the handlers that r declares. It reports all errors at once, each with the file name and line number.
 func Load(name string, r io.Reader, o Options) (Loaded, error) {
 	o.oauth2Sources, o.buffers = map[string]*oauth2Source{}, newBufferLimits()
 	if o.NewCredential != nil {
@@ -155,14 +154,14 @@ type Request struct {
 	Idempotent bool
 	Header     string         // the header that carries the key, if any
 	BodyField  string         // JSON pointer to the body field that carries the key, if any
-	Scheme     Scheme         // replaces Header and BodyField, if set
+	Scheme     Scheme         // if set, makes the call idempotent without Header or BodyField
 	Form       Form           // how the key is written
 	KeyWindow  time.Duration  // how long the downstream retains the key
-	Statuses   httpcall.Rules // how the downstream reports that a call with this key is still running, or that it repeats a stored response
+	Statuses   httpcall.Rules // how the downstream marks a response as "still running" or "replayed for this key"
 
 	Auth   Auth
 	TLS    TLS
-	Result string // JSON pointer to the result's reference in the response, if any
+	Result string // JSON pointer to the response field that has the effect's id or URL, if any
 	Health string // URL that reports whether the downstream is available, if any
 
 	line     int

@@ -74,8 +74,9 @@ func (r *response) startsOperation() bool {
 	return r.Status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
 }
 
-// accepted returns the outcome of a call that started a long-running operation. The outcome's Operation is
-// the URL to poll. That URL's fragment carries the result's reference, if the response had one.
+// accepted returns the outcome of a call that started a long-running operation. The outcome's Operation is the URL to
+// poll. If the response already identifies the result, as in a Location header, that reference is kept in the URL's
+// fragment.
 func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) handler.Outcome {
 	p := h.declared.poll
 	u, err := p.locate(ctx, r, sent, in)

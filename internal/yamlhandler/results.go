@@ -78,8 +78,8 @@ func (s secrets) readLater(path ...string) bool {
 	return slices.ContainsFunc(s.readers, func(reads reader) bool { return reads(path...) })
 }
 
-// redactRef hides secrets in a result's reference. It hides only values that are certainly secret, because
-// programs read the result.
+// redactRef hides secrets in a result's reference, which is the id or URL of the effect. It hides only values that are
+// certainly secret, because masking too much would break the programs that read the reference.
 func (s secrets) redactRef(ref string) string {
 	all := httpcall.Masks(s.Credentials)
 	if !s.readLater("ref") {
@@ -160,7 +160,8 @@ func (d Request) hiddenInput(c handler.Call) string {
 					return raw
 				})
 			}
-			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // If the payload contains the secret's name, the downstream may just have echoed that name.
+			// If the payload contains the name too, report nothing: the downstream may just have echoed the payload.
+			if hidden && !bytes.Contains(c.Payload, []byte(name)) {
 				return fmt.Sprintf("the result of step %q was stored with the name %s in place of that secret, before this step read it: "+
 					"change this step to read only other fields and to take the value from the variable", in.step, name)
 			}

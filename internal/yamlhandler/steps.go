@@ -25,7 +25,9 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 			p.errorf(f.Line, "%s belongs in each step", name)
 		}
 	}
-	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps)) // steps from a YAML merge key have no line numbers of their own
+	// Errors are reported at the lines of these nodes. Default to the handler's node, because steps that come from a
+	// YAML merge key (<<) have no line numbers of their own.
+	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps))
 	if list := field(item, "steps"); list != nil {
 		nodes = resolve(list).Content
 	}

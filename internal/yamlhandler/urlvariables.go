@@ -25,14 +25,14 @@ var (
 type urlPart struct {
 	value     string
 	shown     string // replaces the value in logs and errors
-	stored    string // replaces the value in a stored poll URL, if set
+	stored    string // if not empty, replaces the value in a poll URL that is stored in the claim
 	inHost    bool
-	inResults bool // the value is also replaced in results, by the text in shown
+	inResults bool // the value is hidden in step results too, in the same way as in logs
 }
 
-// hideURL records the ${NAME} variables of a URL in handlers.yaml, so that their values can be redacted. source is
-// the URL as written, and u is the URL after substitution. inResults is false for a URL that cannot appear in a
-// step's result, such as that of an OAuth token endpoint.
+// hideURL records the ${NAME} variables of a URL in handlers.yaml, so that their values can be redacted. source is the
+// URL as written, and u is the URL after substitution. inResults states whether the URL can appear in a step's result.
+// The URL of an OAuth token endpoint, for example, cannot.
 func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 	s := &p.secrets
 	// If several URLs share a host, the last one decides how the host is shown. The call's own URL comes last.
@@ -143,8 +143,8 @@ func (s secrets) shownHost(u *url.URL) string {
 type hostAlias struct{ host, alias string }
 
 // concealOperation returns a poll URL in the form that is stored in the claim: the values of secret variables are
-// replaced by their names. Other variables are stored by value, so that the URL stays the same if a deployment changes
-// them while the operation runs. u must have a scheme and host that the handler declares.
+// replaced by their names. The values of other variables stay in the URL, so that a deployment that changes them does
+// not redirect the polls of a running operation. u must have a scheme and host that the handler declares.
 func (s secrets) concealOperation(u *url.URL) string {
 	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
 	for _, r := range s.storedForms() {

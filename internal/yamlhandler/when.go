@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/jq"
 )
 
-// whenInputs are the fields that a step's when condition can read. key and firstCallAt are left out: a replay can
-// change them, and a condition must give the same result each time the workflow runs.
+// whenInputs are the fields that a step's "when" condition can read. It cannot read .key or .firstCallAt: a replay can
+// change those, and a condition must give the same result each time the workflow runs.
 var whenInputs = jq.Inputs{Fields: []string{"payload", "id", "steps"}, Data: "payload"}
 
 // when compiles the condition of the step that was just parsed.

@@ -33,8 +33,8 @@ func (b *bench) measureFile(ctx context.Context) error {
 	})
 }
 
-// peakMemory runs a command and returns its peak resident size in MB. It polls /proc,
-// because a child's rusage starts with the peak of its parent.
+// peakMemory runs a command and returns its peak resident size in MB. It polls /proc, because the peak in a child's
+// rusage is never lower than the parent's peak when the child started.
 func peakMemory(cmd *exec.Cmd) (peak float64, err error) {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

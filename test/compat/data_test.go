@@ -121,8 +121,8 @@ func wantSuperset(t *testing.T, path string, got, want any) {
 	}
 }
 
-// roundedUp rounds a notBefore time from an earlier release up to a whole second. That release reported the time too
-// early: it in fact rejected an operator's assertion until the next whole second.
+// roundedUp rounds a notBefore time up to a whole second. notBefore is when an operator may first assert that a call
+// was not applied. An earlier release reported it unrounded, but rejected the assertion until the next whole second.
 func roundedUp(t *testing.T, text string) string {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, text)

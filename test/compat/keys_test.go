@@ -8,8 +8,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// anyKey takes the key from the first of these three fields that a message has. Release 0.2.0 reads a
-// CorrelationId only if it is a string.
+// anyKey takes the key from the first of these three fields that a message has. Release 0.2.0 ignores a CorrelationId
+// that is not a string, so it can derive another key than the current version.
 const anyKey = `-key=.properties.id // .correlationId // .messageId`
 
 func TestUpgrade_FindsClaimsAndReceiptsOfTheRelease(t *testing.T) {

@@ -47,8 +47,8 @@ func TestOutbox_OnlyOrderedEntriesNeedTheCurrentRelay(t *testing.T) {
 	for ids := range slices.Chunk(want, 2) {
 		s.stop(s.startOutbox(current, `{"Ordered":true}`, ids...))
 	}
-	// Add two newer, unordered entries. Once the old release's relay has sent them, it must have skipped the ordered
-	// entries.
+	// The old release's relay must skip the ordered entries. Add two newer, unordered entries as a marker: once the
+	// relay has sent those, it has gone past the ordered ones.
 	s.stop(s.startOutbox(current, "{}", "plain-1", "plain-2"))
 	if got := s.relayUntil(third, "plain-1", "plain-2"); len(got) > 0 {
 		t.Errorf("the released relay sent %v", got)

@@ -21,8 +21,8 @@ func TestRepair_ReleaseSuppressesAReplacedEvent(t *testing.T) {
 	testReplacedEvent(t, second, second.bin("balance"), "")
 }
 
-// If an event was sent before -type-from was enabled, its receipt key has since changed. A repair marks the event
-// as replaced under both keys, so that release 0.3.0 does not apply the original event either.
+// Enabling -type-from changes the receipt key of an event that was sent earlier. A repair marks the event as replaced
+// under both its former and its present key, so that release 0.3.0 does not apply the original event.
 func TestRepair_ReleaseFollowsAMarkToThePresentKey(t *testing.T) {
 	begin(t)
 	examples := third.build(t, "examples", "./examples/orders", "./examples/balance")

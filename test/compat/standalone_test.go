@@ -58,7 +58,7 @@ func testStandalone(t *testing.T, release, from, to version) {
 	config := "-config=" + tempFile(t, "config.json", queues)
 	s.startEmulator(from, config)
 	s.taskctl(release, "setup")
-	// Run a worker briefly, so that the database has this release's format version: the first worker stores it.
+	// The first worker to start stores the database's format version. So run the earlier release's worker briefly.
 	s.stop(s.start(release, "worker"))
 	s.fail(map[string]int{
 		"pay/rejected": 400, "pay/retrying": 503, "pay/steps": 503, "shipments/retrying": 503, "status/polling": pending,

@@ -63,8 +63,10 @@ type system struct {
 	emulator   *measure.Server
 	running    []*measure.Server
 
-	mu      sync.Mutex
-	faults  map[string]int      // a status to return, noResponse or pending, by "path/name"
+	mu sync.Mutex
+	// faults holds the downstream's response to a call: an HTTP status, or a constant such as noResponse or pending.
+	// Its keys have the form "path/name": the URL path, and the name or order id in the payload.
+	faults  map[string]int
 	calls   map[string][]string // key and body of each call, by "path/name"
 	effects map[string]int      // the number of effects, by "path/name"
 	applied map[string]bool     // the idempotency keys that have been applied

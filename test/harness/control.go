@@ -196,7 +196,7 @@ func (c *controller) switchOff(ctx context.Context, name string) error {
 }
 
 // maxAnswer limits the size of a response body. It is enough for the downstream's largest list of effects (GET
-// /ledger), if each key was used once or twice.
+// /ledger), provided that no idempotency key was sent more than twice.
 const maxAnswer = 128 << 20
 
 func (c *controller) ask(ctx context.Context, method, path string, body []byte) ([]byte, http.Header, error) {

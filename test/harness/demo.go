@@ -34,7 +34,9 @@ var demoWorker = []string{
 
 var demoOrchestrator = []string{
 	"-lock=5s", "-settle-timeout=500ms", "-store-timeout=2s", "-grace=8s", "-lease=3s", "-challenger-margin=1s",
-	"-relay-age=3m", // Keep the outbox relay from changing the execution's ETag before the task completes, even on a slow machine.
+	// The demo checks that the execution keeps its first ETag until the task completes. The outbox relay would change
+	// the ETag, so delay the relay for long enough even on a slow machine.
+	"-relay-age=3m",
 }
 
 // Timeouts for the whole demo, for one step (an arrow in its sequence diagram), and for each remaining step once

@@ -224,7 +224,7 @@ func TestUp_RejectsLogDirectoryInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs strings.Builder
-	// The directory has no binaries. So a run that does acquire the log directory's lock fails with "start emulator".
+	// bin has no binaries, so the error "start emulator" shows that a run got past the lock on the log directory.
 	bin := t.TempDir()
 	if err := up(t.Context(), bin, []string{"-dir", dir}, &out, &errs); err == nil || !strings.Contains(err.Error(), "another run has its logs in "+dir) || out.Len() > 0 {
 		t.Errorf("err %v, printed %q", err, out.String())

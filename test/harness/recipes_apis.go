@@ -118,7 +118,8 @@ func servePayPal(r standInRequest) (int, string) {
 	if r.inProgress() {
 		return http.StatusConflict, `{"name":"RESOURCE_CONFLICT"}`
 	}
-	// A repeated request returns the capture's current state, which has changed since the first response.
+	// A repeated request returns the capture's current state, not the first response. The fake pretends that the
+	// capture was partly refunded in between.
 	if !r.apply(r.request.Header.Get("PayPal-Request-Id"), 38) {
 		return http.StatusOK, `{"id":"CAP1","status":"PARTIALLY_REFUNDED"}`
 	}

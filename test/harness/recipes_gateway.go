@@ -79,7 +79,8 @@ func (api recipeAPI) gatewayFaults() (faults []gatewayFault) {
 		if api.traits&polled != 0 {
 			faults = append(faults, gatewayFault{read: e})
 		}
-		// A lookup follows only a call with an unknown outcome. So time the call out, both before and after its effect.
+		// The worker makes a lookup only after a call with an unknown outcome, so the call must time out. Add one case
+		// in which the call is not applied, and one in which it is.
 		if api.traits&lookedUp != 0 {
 			faults = append(faults, gatewayFault{before: timeout, read: e}, gatewayFault{after: timeout, read: e})
 		}
@@ -179,7 +180,7 @@ func (r *recordedResponse) write(w http.ResponseWriter) {
 	clear(w.Header())
 	maps.Copy(w.Header(), r.header)
 	w.WriteHeader(r.status)
-	_, _ = w.Write(r.body) // the worker notices a failed write
+	_, _ = w.Write(r.body) // if the write fails, the worker sees a broken response
 }
 
 // checkGateway checks a task whose calls passed through the simulated faulty gateway: the execution's status and

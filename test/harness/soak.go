@@ -163,7 +163,7 @@ func (s *soaking) soak(ctx context.Context) error {
 // submitting is the maximum number of concurrent submissions.
 const submitting = 8
 
-// submitAll submits tasks at a constant rate until the first context is done, and waits for the requests in flight.
+// submitAll submits tasks at a constant rate until the context "load" is done, and waits for the requests in flight.
 func (s *soaking) submitAll(load, ctx context.Context) error {
 	requests, running := errgroup.WithContext(ctx)
 	requests.SetLimit(submitting)
@@ -187,7 +187,7 @@ func (s *soaking) submitAll(load, ctx context.Context) error {
 	}
 }
 
-// killSome kills and replaces a random worker at random intervals, until the first context is done.
+// killSome kills and replaces a random worker at random intervals, until the context "load" is done.
 func (s *soaking) killSome(load, ctx context.Context) error {
 	for {
 		if message.Pause(load, s.kill/2+time.Duration(s.chance.Int64N(int64(s.kill)))) != nil {
@@ -314,7 +314,8 @@ var faults = []fault{
 	{rule{Name: "transition-unheard", Match: match{Service: "cosmos", Entity: "executions", Operation: "patch"}, When: "after", Do: "drop", Probability: 0.01}, unheard},
 	{rule{Name: "call-unheard", Match: calls, When: "after", Do: "drop", Probability: 0.02}, unheard},
 
-	// azservicebus does not recreate the link, session or connection after these error conditions.
+	// These faults test oneeffect's own recovery. After their error conditions, azservicebus does not recreate the
+	// link, session or connection.
 	{rule{Name: "detach-busy", Match: match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: "com.microsoft:server-busy", Probability: 0.005}, dropped},
 	{rule{Name: "detach-cancelled", Match: match{Service: "servicebus", Operation: "send"}, Do: "detach", Condition: "com.microsoft:operation-cancelled", Probability: 0.005}, dropped},
 	{rule{Name: "end-timeout", Match: match{Service: "servicebus", Operation: "deliver"}, Do: "end", Condition: "com.microsoft:timeout", Probability: 0.003}, dropped},

@@ -46,7 +46,8 @@ func (p soakPlan) probability(f fault) float64 {
 	return f.Probability * min(1, usualRate/p.capacity())
 }
 
-// backlogTime returns how long the backlog takes to drain at a third of the capacity.
+// backlogTime returns the extra time that the backlog gets to drain after the load stops. It is enough even if tasks
+// finish at only a third of the namespace's capacity.
 func (s *soaking) backlogTime() time.Duration {
 	return time.Duration(3*float64(s.backlog)/s.capacity()) * time.Second
 }

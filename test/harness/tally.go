@@ -226,11 +226,11 @@ func (t *tally) own(e event, j *job) {
 	j.claim, j.holder = claim.Status(e.BodyStatus), e.Client
 }
 
-// sum holds the totals of a run. Dead-lettered non-idempotent tasks are counted separately and are not lost:
-// a call with an unknown outcome must not be repeated.
+// sum holds the totals of a run. A dead-lettered non-idempotent task is counted separately, not as lost. Dead-lettering
+// it is correct, because a call with an unknown outcome must not be repeated.
 type sum struct {
 	tasks, effects int // excluding dead-lettered non-idempotent tasks
-	lost, doubled  int // among all tasks
+	lost, doubled  int // lost: tasks neither cleanly completed nor in "dead"; doubled: any task with several effects
 
 	dead            map[string]int // dead-lettered non-idempotent tasks, by reason
 	deadWith        int            // how many of the dead-lettered non-idempotent tasks had an effect

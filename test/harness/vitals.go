@@ -177,9 +177,9 @@ func residentOf(pid int) (float64, error) {
 
 // The limits on a process's growth per minute.
 //
-// Leaking one goroutine per kill or per dropped link would add more than ten a minute. Leaking 100 bytes per
-// task would add about 60 KiB, so heapBound is half of that. The orchestrator gets indexBound instead,
-// because its list of the newest 10,000 executions grows until it is full. Resident memory grows in steps,
+// Leaking one goroutine per kill or per dropped link would add more than ten a minute. Leaking 100 bytes per task would
+// add about 60 KiB, so heapBound is half of that. The orchestrator's heap gets indexBound instead, because its list of
+// the newest 10,000 executions grows until it is full. residentBound is high because resident memory grows in steps,
 // and is not returned to the system at once.
 const (
 	goroutinesBound = 1
@@ -187,8 +187,8 @@ const (
 	indexBound      = 1 << 20
 	residentBound   = 1 << 20
 
-	// judgedFrom is the shortest span of samples whose trend is checked. Only the second half of a run is
-	// used, because pools and lists fill during the first.
+	// judgedFrom is how much time the samples must cover before they are checked for leaks. Only samples from the
+	// second half of a run count, because a process's pools and lists still grow during the first half.
 	judgedFrom = time.Minute
 )
 

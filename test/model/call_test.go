@@ -21,7 +21,7 @@ func (m *model) pendingStep(s *state, w int) (step message.Step, i uint8, ok boo
 	return message.Step{}, 0, false
 }
 
-// keys is a set of idempotency keys, as the downstream distinguishes them.
+// keys is a bit set of idempotency keys. Each distinct key that the downstream can receive has one bit.
 type keys uint16
 
 // keyOf returns a set that holds the idempotency key of a step's request. The set is empty for a step without a
@@ -86,9 +86,9 @@ func (m *model) call(s state, w int) {
 	}
 }
 
-// expire emits the step in which a worker skips its call because the message has expired (worker/W9). In the
-// product that happens only on an existing queue, where an operator replays the dead letter. The model lets the
-// reconciler examine the dead letter instead.
+// expire emits the step in which a worker skips its call because the message has expired (worker/W9). In the product
+// that happens only on an existing queue, where an operator replays the dead letter. The model has an orchestrator, so
+// there the reconciler examines the dead letter instead.
 func (m *model) expire(s state, w int) {
 	if !m.rules.expiresAnyTask && m.rules.effect(m.records.list[s.slot[w].view].claim()) != journal.EffectNone {
 		return
@@ -113,8 +113,8 @@ func (s *state) reach(effect uint8, key keys) {
 	}
 }
 
-// longCall continues a call during which the worker had to renew its lease. The renewal may have failed, or found a
-// cancel request.
+// longCall emits the possible ends of a call during which the worker had to renew its lease. The renewal may have
+// failed, or found a cancel request.
 func (m *model) longCall(s state, w int) {
 	step, _, _ := m.pendingStep(&s, w)
 	s.slot[w].long = false
@@ -172,8 +172,8 @@ func (m *model) lookUp(s state, w int) {
 	}
 }
 
-// unknown models what journal.Decide does after a call with an unknown outcome. release is the write that releases
-// the claim if the task is retried.
+// unknown models what journal.Decide does after a call with an unknown outcome. If the task is retried, the last
+// argument selects the write that releases the claim; opCounted spends a try.
 func (m *model) unknown(t *state, w int, release op) {
 	step, _, _ := m.pendingStep(t, w)
 	switch view := m.records.list[t.slot[w].view]; {

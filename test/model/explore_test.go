@@ -34,7 +34,7 @@ type model struct {
 	maxRedispatch uint8
 	deliveryCost  uint8 // how much a delivery counts towards maxDeliveries; 0 in the liveness check
 	faultless     bool
-	respells      bool      // the repair only rewrites a number (2.0 as 2), which keeps the payload's fingerprint
+	respells      bool      // a repair changes only how a number is written (2.0 as 2), so the fingerprint stays the same
 	repairs       bool      // the second run may be a repair or a resubmit
 	wanted        violation // the violation that a mutant must cause; see checks
 
@@ -188,8 +188,8 @@ func (m *model) check(s *state) violation {
 // that a milder one cannot end the search first.
 func (m *model) checks(f violation) bool { return m.wanted == noViolation || m.wanted == f }
 
-// replayIsFutile reports whether a replay is offered as safe but would achieve nothing: even a worker whose handler
-// matches the claim would skip the call or poll.
+// replayIsFutile reports whether the given claim is considered safe to replay, although a replay would achieve nothing.
+// That is so if a worker whose handler matches the claim would still neither call nor poll.
 func (m *model) replayIsFutile(of id) bool {
 	futile, known := m.futile[of]
 	if known {
@@ -275,7 +275,8 @@ func (f report) String() string {
 	return fmt.Sprintf("%d states, %d transitions, depth %d, %d runs to the end, %v: %s", f.states, f.transitions, f.depth, f.finishes, f.elapsed.Round(time.Millisecond), result)
 }
 
-// explore searches breadth first until a state violates an invariant or limit states are known.
+// explore searches breadth first. It stops when a state violates an invariant, or the number of states reaches the
+// limit.
 func (m *model) explore(limit int) report {
 	start := time.Now()
 	var f report
@@ -367,9 +368,9 @@ func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (pa
 	}()
 	m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = 1, 1, 0, true
 	s.faults, s.redispatch, s.slot[0].deliveries, s.slot[1].deliveries = 0, 0, 0, 0
-	s.prev = 0 // replicas catch up
-	// Use up the other worker's deliveries, so that only worker w continues. The state then also shows which worker
-	// is being checked, so a result that is cached in finishes for one worker is not reused for the other.
+	s.prev = 0 // forget the claim's previous version, so that no replica returns it
+	// Use up the other worker's deliveries, so that only worker w continues. This also makes s differ between the two
+	// workers' checks, so they do not share entries in the cache "finishes".
 	s.slot[1-w].deliveries = 1
 	type step struct {
 		action action

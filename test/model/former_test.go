@@ -21,8 +21,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// formerSetup configures a worker after -type-from was set, which changes the ids of new claims. One handler serves
-// all message types, so a claim's message type can be read only from its message.
+// formerSetup configures a worker after -type-from was set, which changes the ids of new claims. One handler serves all
+// message types, so a claim's task type does not reveal its message type. Only the message itself does.
 var formerSetup = registry.Setup{
 	Service: registry.ServiceWorker, Consumer: "q", Format: standalone.FormatJSON, Key: ".body.id", Type: "h", TypeFrom: ".body.kind",
 }
@@ -35,22 +35,22 @@ const twinSubject, resendSubject = "order 7 again", "order 7 later"
 
 // formerCase configures one search in which a workflow's claim has a former id: the id from before -type-from was set.
 type formerCase struct {
-	sleeps bool // the workflow sleeps before it waits, and its timer is due
+	sleeps bool // the workflow sleeps before it waits for signals; that sleep has just ended when the search starts
 
 	// early is how many of the two signals are sent before the search starts.
 	early int
-	// If rival is set, the second process is another worker instead of the sender of the signals. It handles a
-	// duplicate of the message, whose Subject is rival. If rival is twinSubject, that duplicate has already started a
-	// task of its own before -type-from was set.
+	// If rival is set, the second process is another worker instead of the sender of the signals. That worker handles a
+	// duplicate of the message, and rival is the duplicate's Subject. With twinSubject, the duplicate has already
+	// started a task of its own before -type-from was set.
 	rival string
 	// If superseded is set, a resend of the message completes under the present id before the search starts. The worker
 	// then handles the timeout of the original task's first wait.
 	superseded bool
-	// crashes lets the first worker crash before any request.
+	// If crashes is set, the search also tries a crash of the first worker before each of its requests.
 	crashes bool
 
-	// The key index maps a message's key to its claims. Each of these mutants skips one access to it: a write by the
-	// worker, or the second read by the signal's sender.
+	// The key index maps a message's key to its claims. Each of these mutants skips one access to it. In order: the
+	// worker's write when the workflow waits, its write on a delivery, and the second read by the signal's sender.
 	noIndexOnWait, noIndexOnDelivery, noSecondRead bool
 
 	// This mutant never stores Claim.MovingTo. That field names the one task that may take the signals from a
@@ -69,8 +69,8 @@ type formerWorld struct {
 	entries []claim.KeyEntry
 	woken   bool
 
-	// consumptions records which task consumes each signal, by signal id. If it is nil, a task may consume any signal
-	// that it has. The searches that check that only one task gets a signal leave it nil.
+	// consumptions records which task consumes each signal, by signal id. It is nil in the searches that check that a
+	// signal reaches only one task's claim. A task may then consume any signal in its claim.
 	consumptions map[string]claim.Consumption
 
 	finishes bool // the workflow function returns at once
@@ -193,7 +193,8 @@ func (r formerRecord) Delete(_ context.Context, unchanged claim.ETag) (conflict 
 }
 
 func (r formerRecord) Exists(ctx context.Context) (bool, error) {
-	// The caller reads an existing claim next, so the search need not treat this check as a separate request.
+	// If the claim exists, the caller's next request reads it, and pauses the process. So return without a pause here,
+	// which leaves the search fewer orders of requests to try.
 	if r.claims[r.id].ETag != "" {
 		return true, nil
 	}
@@ -219,7 +220,9 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 	err = r.request(func() string {
 		if r.claims[r.id].ETag == unchanged {
 			etag = unchanged + claim.ETag(strconv.Itoa(len(c.Signals)))
-			if unchanged == "" && len(c.Signals) > 0 { // a claim that is created again must get another ETag
+			// A claim may be deleted and created again with another signal. Add the signal's name, so that the ETags
+			// differ.
+			if unchanged == "" && len(c.Signals) > 0 {
 				etag += claim.ETag(c.Signals[0].Name)
 			}
 			r.claims[r.id] = claim.Stored{Claim: c, ETag: etag, WrittenAt: time.Now()}
@@ -281,7 +284,8 @@ func (p *formerProcess) deliver(subject, typeFrom string) {
 func (p *formerProcess) sendSignals(names []string) {
 	o := &standalone.Operator{Source: standalone.Source{Queue: "q"}, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
 	for _, name := range names {
-		// Forget the responses to the previous signal's requests, because they do not affect how this one is sent.
+		// Forget the responses to the previous signal's requests. They do not affect how this signal is sent, and would
+		// make equal states look different to the search.
 		p.indexReads, p.responses = 0, name
 		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err == nil {
 			p.accepted++
@@ -453,8 +457,8 @@ func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) {
 	}
 }
 
-// Two tasks can have the same message type and key, by which a signal is addressed. Exactly one of them gets the
-// signals that were stored during their sleep (claim/C30).
+// A signal is addressed by message type and key, and two tasks can share both. Exactly one of the two must get the
+// signals that were stored while they slept (claim/C30).
 func TestFormerID_OneOfTwoTasksGetsTheSignals(t *testing.T) {
 	for _, rival := range []string{twinSubject, resendSubject} {
 		states, violation := formerCase{sleeps: true, early: 2, rival: rival, crashes: *deep || rival == resendSubject}.search(t)

@@ -202,9 +202,9 @@ var mutants = []mutant{
 	{"the accepted operation is dropped", misread(func(c *claim.Claim, _ claim.Request) { c.Pending.Accepted = nil }), "poll, non-idempotent", 0, secondEffect},
 	{"a failed poll means not applied", func(r *rules) { r.pollTimeout = rejectedOutcome + 2 }, "poll, idempotent", 1, effectDenied},
 	{"a lookup that finds nothing allows a call", func(r *rules) { r.notFound = opWithdraw }, "lookup, non-idempotent, on one worker only", 1, secondEffect},
-	// This mutant repeats an effect as follows. An idempotent task fails while its call is still in flight, with a
-	// failure that alone would not delay a replay. An operator replays it and asserts that nothing was applied, which
-	// is true so far. A worker with the non-idempotent version of the handler then calls without a key, and both
-	// calls are applied.
+	// This mutant repeats an effect as follows. An idempotent task fails while its call is still in flight. Its failure
+	// reason, unlike OutcomeUnknown, does not make a replay wait. An operator replays it and asserts that nothing was
+	// applied, which is true so far. A worker with the non-idempotent version of the handler then calls without a key,
+	// and both calls are applied.
 	{"a replay with an assertion does not wait for calls in flight", func(r *rules) { r.assertionWaits = false }, "idempotent and non-idempotent", 3, secondEffect},
 }

@@ -14,15 +14,15 @@ import (
 const repairedFingerprint = "sha256:repaired"
 
 // repairOrResubmit models two ways to start a failed task's second run: an operator replaces the payload, or another
-// tool resubmits the dead letter. It skips the usual check of the claim and the wait before a replay, so that only
-// the worker's own check protects the downstream. It does not count towards maxFaults.
+// tool resubmits the dead letter. Unlike the orchestrator, it does not first check the claim or wait for the last call
+// to end. So only the worker's own check of the claim protects the downstream. It does not count towards maxFaults.
 func (m *model) repairOrResubmit(s state) {
 	if !m.repairs || m.faultless || s.exec != failed || s.run >= maxRuns {
 		return
 	}
 	if c := m.records.list[s.cur].claim(); m.respells && (c == nil || c.Repairable() != nil) {
-		// A repair that only rewrites a number (2.0 as 2) looks like a plain replay to the worker. So in this case the
-		// model first checks that the claim allows a repair, as the orchestrator does.
+		// A repair that only rewrites a number (2.0 as 2) keeps the fingerprint, so the worker cannot tell it from a
+		// plain replay. In this case the model does check that the claim allows a repair, as the orchestrator does.
 		return
 	}
 	s.applyChange(execution.Change{From: execution.Failed, Status: execution.Running, Reopened: &execution.Reopened{Run: int(s.run) + 1}}, 0)
@@ -32,9 +32,9 @@ func (m *model) repairOrResubmit(s state) {
 	m.emit(resubmitted, "another tool resubmits the dead letter", noWorker)
 }
 
-// resolveBarred reports whether a delayed resolve must fail because a repair came first. In the product,
-// execution.BarRepair lets only one of the two succeed. The model applies that rule only to a repair that keeps the
-// payload's fingerprint, such as rewriting 2.0 as 2. For other repairs, the worker's own check suffices.
+// resolveBarred reports whether a delayed resolve must fail because a repair came first. It models execution.BarRepair,
+// which lets only one of the two succeed. The model needs that rule only if the repair keeps the payload's fingerprint
+// (2.0 rewritten as 2). A worker notices any other repair by its new fingerprint, and checks the claim itself.
 func (m *model) resolveBarred(s *state) bool { return m.respells && s.repaired }
 
 // hasRepair reports whether a message of the given run has the repaired payload.

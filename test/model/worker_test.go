@@ -65,8 +65,8 @@ func (m *model) deliver(s state, w int) {
 	}
 }
 
-// crash kills worker w. Its writes in flight may still be applied, but no running worker will recognise their
-// nonces.
+// crash kills worker w. Its writes in flight may still be applied, but no running worker will recognise them as its
+// own.
 func (m *model) crash(s state, w int) {
 	m.fault(s, "crashes", w, func(t *state) {
 		m.idle(t, w)
@@ -83,8 +83,8 @@ func (m *model) idle(t *state, w int) {
 	t.slot[w] = slot{deliveries: t.slot[w].deliveries}
 }
 
-// discardNonce makes worker w forget its nonce, as owner or as writer, by removing its name from every claim
-// version.
+// discardNonce makes worker w forget a nonce: the random id by which it recognises its last write (if write is true) or
+// its lease (if false). The model uses the worker's name as the nonce, so it removes that from every claim version.
 func (m *model) discardNonce(t *state, w int, write bool) {
 	for _, of := range []*id{&t.cur, &t.prev, &t.late[0], &t.late[1], &t.late[2], &t.slot[0].view, &t.slot[1].view} {
 		*of = m.records.rename(*of, name(1+w), write)
@@ -176,7 +176,8 @@ func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 		neverHeld := slot.phase == acquiring
 		slot.phase, slot.op = scheduling, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
-			// If the claim is busy, a message that the reconciler has resent is dropped instead of retried.
+			// Drop a message that the reconciler has resent, instead of retrying it. The original probably still
+			// exists, and otherwise the reconciler resends the task again.
 			slot.phase, slot.op = settling, settleDone
 		}
 	}

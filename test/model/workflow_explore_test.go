@@ -18,7 +18,7 @@ type flowModel struct {
 	t         *testing.T
 	rules     flowRules
 	maxFaults uint8
-	wanted    violation // the violation that a mutant must cause
+	wanted    violation // the violation that the search must find if a rule is deliberately broken
 	// only is -1 except during the liveness check. There it is the index of the workflow function that all workers run.
 	only    int
 	emitted func(flowState)
@@ -41,8 +41,8 @@ func newFlowModel(t *testing.T, c flowCase, r flowRules, faults int, wanted viol
 	}
 }
 
-// step applies a change and emits the resulting state. If a worker then has a request whose timing cannot matter
-// (see flowModel.urgent), that request is served first.
+// step applies a change and emits the resulting state. To keep the search small, it first serves any worker's request
+// whose delay could cause no new behaviour; see flowModel.urgent.
 func (m *flowModel) step(s flowState, what string, who int, change func(*flowState)) {
 	change(&s)
 	s.normalise(s.faults < m.maxFaults)
@@ -77,7 +77,9 @@ func (m *flowModel) ended(s *flowState) bool {
 
 // recorded reports whether the journal has the result of a step or compensation.
 func recorded(c *claim.Claim, step string) bool {
-	if c != nil && c.Workflow == nil { // a fixed list of steps stores its last step's result as the task's result
+	if c != nil && c.Workflow == nil {
+		// A handler with a fixed list of steps stores its last step's result as the task's result, not in the journal.
+		// Unfinished takes that into account.
 		planned := slices.ContainsFunc(c.Plan.Steps, func(s journal.PlannedStep) bool { return s.Name == step })
 		return planned && !slices.Contains(c.Unfinished(), step)
 	}
@@ -87,8 +89,7 @@ func recorded(c *claim.Claim, step string) bool {
 	return c != nil && slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return stepIn(c, e.Name) == step && e.Rejection == nil })
 }
 
-// accounted reports whether every effect has its result in the claim, ignoring the step named by the last
-// argument.
+// accounted reports whether the claim has the result of every step that had an effect, except the given step.
 func accounted(s *flowState, c *claim.Claim, but string) bool {
 	for i, step := range flowSteps {
 		if s.effects[i] > 0 && step != but && !recorded(c, step) {
@@ -122,8 +123,8 @@ func (m *flowModel) checkState(s *flowState) {
 	if s.cancelled || s.orphaned || m.ended(s) {
 		return
 	}
-	// Some message must be due by the time that the workflow can continue. A later timer, left over from an earlier
-	// wait, is not enough.
+	// Some message must be due no later than the moment when the workflow can continue. A scheduled message that is
+	// left over from an earlier wait does not count if it is due after that moment.
 	due, missing := at(s.hour), taskLost
 	if c != nil && c.Signalled() {
 		if missing = wakeUpLost; slices.Contains(s.signal[:], interrupted) {
@@ -148,7 +149,7 @@ func (m *flowModel) outranked(s *flowState, w int) bool {
 }
 
 // checkRead runs after worker w has read the current claim. If w now settles a task queue message of an earlier run, it
-// must complete that message.
+// must complete that message, not abandon or dead-letter it.
 func (m *flowModel) checkRead(s *flowState, w int) {
 	r := m.requests[s.worker[w].node]
 	m.require(s, !m.outranked(s, w) || r.kind != settles || r.action == delivery.Complete, earlierRunActs)
@@ -204,16 +205,19 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 	consumed := 0
 	for i, e := range old.Workflow.Entries {
 		if len(next.Resolutions) > len(old.Resolutions) && old.Resolved(e.Name) {
-			e.Value = string(next.ResultOf(e.Name).Value) // an operator's correction may change only the value
+			// An operator may correct the value of a resolved step, so compare only the entry's other fields.
+			e.Value = string(next.ResultOf(e.Name).Value)
 		}
-		m.require(s, e.Rejection != nil || i < len(entries) && entries[i] == e, resultLost) // a replay may retry a rejected step
+		// Every journal entry must survive the write, except that of a rejected step, which a replay may retry.
+		m.require(s, e.Rejection != nil || i < len(entries) && entries[i] == e, resultLost)
 		if e.Kind == journal.KindSignal {
 			consumed++
 		}
 	}
 	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
-	// This check relies on a signal's timestamp. Skip it if the signals come from Orchestrator.Signal (m.requested),
-	// which may store a signal long after its timestamp. checkState checks those signals with flowState.timely.
+	// The next check assumes that a signal is stored at the time of its timestamp. Orchestrator.Signal may store it
+	// much later, so skip the check if the signals come from there (m.requested). checkState checks those signals
+	// instead, with flowState.timely.
 	if wait != nil && !m.requested && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
 		// A wait may time out only if the next unconsumed signal came after the timeout.
 		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost)

@@ -25,12 +25,12 @@ var (
 	stepInRounds = flowCase{description: "a step in each round", functions: []flowFunction{chargeInEachRound}}
 )
 
-// vetoName is the name of the first signal in the test cases whose two signals have different names.
+// vetoName is a second signal name. If flowCase.vetoes is set, the first signal is sent under it instead of signalName.
 const vetoName = "veto"
 
-// voteInEachRound is a workflow that waits for a signal in each of two rounds. If the first round really has to
-// wait, the second round starts in the attempt that ends that wait. If the signal is already stored, the worker
-// pauses after the first round, so the second starts with a new message.
+// voteInEachRound is a workflow that waits for a signal in each of two rounds. The second round can start in two ways:
+//   - If no signal is stored yet, the first round waits. The attempt that ends the wait also starts the second round.
+//   - If a signal is already stored, the worker pauses after the first round. A new message starts the second.
 func voteInEachRound(wf flowAPI) error {
 	var signals []handler.Signal
 	for _, name := range []string{signalName, vetoName} {

@@ -24,9 +24,9 @@ const (
 
 var outages = [...]string{"", ", and the claim cannot be written", ", and the claim's write gets no response", ", and no wake-up can be sent"}
 
-// request emits every state that a call of Orchestrator.Signal can lead to. The first call may hit an outage,
-// which does not count towards maxFaults. A repeated call with the same key also models the outbox relay, which
-// delivers a signal the same way.
+// request emits every state that a call of Orchestrator.Signal can lead to. The first call may hit an outage, which
+// does not count towards maxFaults. The outbox relay needs no step of its own here: it delivers a signal in the same
+// way as a repeated call with the same key.
 func (m *flowModel) request(s flowState) {
 	switch r := s.signal[0]; {
 	case r == committed || r == interrupted:
@@ -57,8 +57,8 @@ func (m *flowModel) signal(t *flowState, during outage) {
 	}
 }
 
-// beforeTimeout reports whether the workflow's only wait cannot have timed out yet, because its timer is not due or
-// the workflow function has not reached the wait.
+// beforeTimeout reports whether the timeout of the workflow's only wait is certainly still in the future. That is so if
+// the wait's timer is not due, or the workflow function has not reached the wait.
 func (m *flowModel) beforeTimeout(s *flowState) bool {
 	switch c, late := m.claims.get(s.cur.claim), m.claims.get(s.late.claim); {
 	case c != nil && c.TimedOut(signalName), late != nil && late.TimedOut(signalName):

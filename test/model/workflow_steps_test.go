@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// successors emits every possible next state. The order matters: the check that a workflow can still finish follows
-// only the first state that needs no fault.
+// successors emits every possible next state. The order matters to the check that a workflow can still finish. From
+// each state, that check follows only one successor: the first that is reached without a fault.
 func (m *flowModel) successors(s flowState) {
 	if c := m.claims.get(s.cur.claim); c != nil && c.Status == claim.StatusInProgress && !c.Released && !s.cur.expired &&
 		(s.cur.holder == 0 || s.worker[s.cur.holder-1].stalled) {
@@ -133,7 +133,7 @@ func (m *flowModel) serveWrite(s flowState, w int, r request) {
 		text   string
 	}{{unanswered, ":"}, {givenUp, ", and gives up:"}} {
 		m.fault(s, "writes, and the response is lost"+lost.text, w, func(t *flowState) { m.store(t, r.next); m.respond(t, w, response{result: lost.result}) })
-		// A delayed write may never be applied, so this case also covers a lost request.
+		// A lost request needs no case of its own: it is the same as a late write that never arrives.
 		m.fault(s, "writes, and the request is late"+lost.text, w, func(t *flowState) { t.late = r.next; m.respond(t, w, response{result: lost.result}) })
 	}
 }
@@ -176,8 +176,8 @@ func (m *flowModel) settle(t *flowState, w int, r request) {
 	}
 	if worker := t.worker[w]; r.action == delivery.DeadLetter && !worker.unlocked && cmp.Or(r.run, worker.message.run) == t.run {
 		if id := (flowMessage{signals: worker.message.signals, sender: worker.message.sender, resumes: worker.message.resumes}); m.wakesExisting() {
-			// A second dead letter is allowed if the claim was deleted, because only the claim records which message
-			// continues the workflow.
+			// Only the claim records which message continues the workflow. If the claim was deleted, a worker cannot
+			// recognise a superseded message, so a second dead letter is allowed.
 			m.require(t, !t.reported || t.letter.id() == id.id() || t.deleted, secondDeadLetter)
 			t.letter = id
 		}
@@ -225,8 +225,9 @@ func (m *flowModel) update(t *flowState, next claim.Claim) {
 	m.store(t, v)
 }
 
-// elapse lets an hour pass, either because a message is scheduled, or as a fault. Idempotency keys expire only
-// while both workers are idle, because a call in flight is shorter than the margin of its key window.
+// elapse lets an hour pass. That is an ordinary step if a message is scheduled, and otherwise counts as a fault. The
+// downstream's idempotency keys expire only if both workers are idle. A real key cannot expire during a call, because
+// the key window has a safety margin that is longer than a call.
 func (m *flowModel) elapse(s flowState) {
 	tick := func(t *flowState) {
 		if t.hour++; t.idle() {
@@ -287,7 +288,8 @@ func (m *flowModel) relay(s flowState, i int) {
 	}
 }
 
-// lose removes a message from an existing queue, if the claim is in the newest run and another message remains.
+// lose models the loss of one message from an existing queue. It never loses the only message, and loses none until the
+// claim has reached the newest run.
 func (m *flowModel) lose(s flowState) {
 	if c := m.claims.get(s.cur.claim); !m.twice || m.only >= 0 || c == nil || c.Run < int(s.run) || !s.idle() || len(s.messages()) < 2 {
 		return
@@ -335,8 +337,8 @@ func (m *flowModel) cancel(t *flowState) {
 	}
 }
 
-// outlive lets the reconciler fail a run because it is past notAfter. Only the reconciler's clock is advanced for
-// that.
+// outlive lets the reconciler fail a run because it is past notAfter. It gives the reconciler a time after notAfter,
+// and leaves the model's clock unchanged.
 func (m *flowModel) outlive(s flowState, c *claim.Claim) {
 	e := m.execution(&s)
 	e.Now = c.LastsUntil(e.NotAfter).Add(time.Hour)

@@ -6,8 +6,8 @@ import (
 )
 
 // promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so the field
-// "with" names the simulation features to force on. Its simulations run with -healthy, so only those features can
-// inject faults into Azure.
+// "with" names the simulation features to force on. Its simulations run with -healthy, which turns off all other
+// features that inject faults into Azure.
 type promiseMutant struct {
 	mutant
 	with string

@@ -41,7 +41,7 @@ func Apply(source, fragment, replacement string) (string, error) {
 type lexeme struct {
 	text      string
 	offset    int
-	renamable bool // an identifier that is not exported, predeclared or a selector
+	renamable bool // true for identifiers, except exported ones, predeclared ones and those after a dot
 }
 
 func (l lexeme) end() int { return l.offset + len(l.text) }
@@ -100,9 +100,9 @@ func declaration(set *token.FileSet, source string, decl ast.Decl) (offset int, 
 	return offset, tokenize(source[offset:set.Position(decl.End()).Offset])
 }
 
-// unify reports whether code starts with fragment, after a one-to-one renaming of the fragment's identifiers. It
-// rejects a renaming whose old name still occurs in the enclosing declaration, because that identifier has evidently
-// not been renamed.
+// unify reports whether code starts with fragment, after a one-to-one renaming of the fragment's identifiers. For
+// example, "a + 1" matches "b + 1". But if the enclosing declaration still uses a, then a was not renamed to b, and
+// there is no match.
 func unify(fragment, code, enclosing []lexeme) (renamed map[string]string, ok bool) {
 	renamed = map[string]string{}
 	formerly := map[string]string{}

@@ -4,8 +4,8 @@ import "time"
 
 const maxDeliveries = "MaxDeliveryCountExceeded"
 
-// brokerScenarios check the advice for messages that Service Bus itself has dead-lettered, so that no worker
-// recorded the reason.
+// brokerScenarios check the advice that an operator gets for a message that Service Bus itself has dead-lettered. No
+// worker has recorded a failure reason for such a message.
 var brokerScenarios = []scenario{
 	{
 		name: "after a non-idempotent call started, resolved", handler: steps(ship, mail), want: done("ship mail"),
@@ -48,8 +48,8 @@ var brokerScenarios = []scenario{
 			s.exhaustDeliveries()
 			verdict := safe
 			if s.path.queue {
-				// Service Bus puts no claim id in its dead letter, and a search by message id cannot prove that the
-				// task has no claim.
+				// On an existing queue, the replay cannot be shown to be safe. Service Bus puts no claim id in its dead
+				// letter, and a search by message id cannot prove that the task has no claim.
 				verdict = needsCheck
 			}
 			s.expect("a", outcome{failed, maxDeliveries, none, verdict, ""})
@@ -59,8 +59,8 @@ var brokerScenarios = []scenario{
 	},
 }
 
-// exhaustDeliveries spends the deliveries of the one queued message, as a crash loop would,
-// and waits until an orchestrator would reconcile its execution.
+// exhaustDeliveries abandons the only queued message until Service Bus dead-letters it, as in a crash loop. It then
+// waits until the task's execution, if there is one, is old enough for the reconciler to check it.
 func (s *system) exhaustDeliveries() {
 	s.disconnect()
 	time.Sleep(s.lease() + time.Minute)

@@ -165,7 +165,7 @@ func topicFull(topic string) control.Rule {
 	return control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Entity: topic}, Do: "answer", Condition: "amqp:resource-limit-exceeded"}
 }
 
-// lease is the default lease for the queue's lock duration.
+// lease returns the lease that a worker derives by default from the queue's lock duration.
 func (s *system) lease() time.Duration {
 	if s.path.queue {
 		return existingLock - 6*time.Second

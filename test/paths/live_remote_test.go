@@ -78,7 +78,8 @@ func newRemote(env process.Environment) (_ *remote, err error) {
 // prepare checks the right to create entities, and creates the database.
 func (r *remote) prepare(ctx context.Context, lanes int) error {
 	if err := r.createQueue(servicebus.Entity{Name: r.Database, MaxDelivery: 10, TTL: liveTTL}); err != nil {
-		r.created.Delete(r.Database) // if the queue was created anyway, it deletes itself in five minutes
+		// Skip the queue's clean-up. If the queue was created despite the error, it deletes itself in five minutes.
+		r.created.Delete(r.Database)
 		return fmt.Errorf("%w\nThe run needs Azure Service Bus Data Owner, or a connection string with Manage, on the whole namespace", err)
 	}
 	return errors.Join(r.delete(r.Database), r.createDatabase(ctx, lanes))
@@ -129,8 +130,8 @@ func (r *remote) createQueue(e servicebus.Entity) error {
 		func(ctx context.Context) error { return r.manager.DeleteQueue(ctx, e.Name) })
 }
 
-// createEntities creates the queues and topics that a scenario needs on path p, such as Go handlers on an
-// existing queue. They are deleted when the test ends.
+// createEntities creates the queues and topics that a scenario needs, and deletes them when the test ends. p is the way
+// in which the scenario uses oneeffect, such as with Go handlers on an existing queue.
 func (r *remote) createEntities(t *testing.T, prefix string, p path) (err error) {
 	// An error is ignored here, because r.remove tries again and reports it.
 	deleteLater := func(name string) { t.Cleanup(func() { _ = r.delete(name) }) }

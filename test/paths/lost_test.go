@@ -76,8 +76,8 @@ func (s *system) failOver() {
 }
 
 // loseMessage loses the message of task "a" by replacing the Service Bus namespace with an empty one. The task is then
-// sent again, as loseAndResend describes. d must be long enough for the lost message to have become due, such as the
-// rest of a workflow's sleep.
+// sent again, as loseAndResend describes. d is how long to wait for the lost message to become due: for a sleeping
+// workflow, at least the rest of its sleep.
 func (s *system) loseMessage(d time.Duration) { s.loseAndResend(d, body("a")) }
 
 // loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it waits

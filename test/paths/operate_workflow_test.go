@@ -88,7 +88,7 @@ var operatedWorkflowScenarios = []scenario{
 			s.await("a")
 			s.require(s.wantCalls("ship", 1)[0].at.Sub(sent) < time.Second, "the signal took more than a second")
 			s.require(s.signal("a", true).Repeated, "the repeat was not recognised")
-			s.downtime(time.Hour) // the message for the wait's timeout arrives, and is dropped
+			s.downtime(time.Hour) // the scheduled message that would have timed out the wait arrives, and is dropped
 		},
 	},
 	{
@@ -169,7 +169,7 @@ var operatedWorkflowScenarios = []scenario{
 			_, err := s.resolve("a", resolution{ref: "pay-7", step: "charge"})
 			s.rejected("the resolve of a step", err)
 			s.downtime(time.Hour)
-			s.must(s.replay("a", replay{asserted: true})) // the assertion that nothing was applied is false
+			s.must(s.replay("a", replay{asserted: true})) // wrongly asserts that nothing was applied, so "charge" runs again
 			s.awaitCalls("charge", 2)
 			time.Sleep(time.Minute)
 			s.downtime(2 * day)

@@ -123,8 +123,8 @@ var replayScenarios = []scenario{
 			s.await("a")
 			repeat := s.interruptReplay(replay{newKey: true})
 			s.rejected("a new key for the earlier run", repeat())
-			// On an existing queue, a new key requires the last run's dead letter, but only the first run's is left. A
-			// plain replay of that one makes no call, and produces a dead letter of the last run.
+			// On an existing queue, a replay with a new key requires the dead letter of the latest run, run 2. Only
+			// that of run 1 is left. Replaying it without a new key makes no call, and produces a dead letter of run 2.
 			if s.path.queue {
 				s.must(s.replay("a", replay{}))
 				time.Sleep(time.Minute)
@@ -170,7 +170,8 @@ func (s *system) interruptReplay(o replay) (repeat func() error) {
 	if s.path.queue {
 		s.must(s.operator.(queueOperator).interruptedReplay("a", o))
 		time.Sleep(time.Minute)
-		// Discard the new run's dead letter, so that the repeated command finds the original one.
+		// The interrupted replay has left the original dead letter, and the new run has failed and added another.
+		// Discard the new one, so that the repeated command finds the original.
 		s.must(s.operator.(queueOperator).discard("a"))
 		repeat = func() error { return s.replay("a", o) }
 	} else {

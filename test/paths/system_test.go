@@ -23,7 +23,9 @@ const (
 	taskLock, existingLock = 5 * time.Minute, time.Minute
 
 	orderType = "order"
-	otherType = "other" // a type that every worker handles; its first task opens a downstream connection
+	// otherType is handled by every worker. Each scenario first runs one such task, which opens a downstream
+	// connection.
+	otherType = "other"
 
 	taskQueue     = "tasks"
 	existingQueue = "orders"
@@ -185,7 +187,8 @@ func (s *system) deploy(h handler) {
 	s.startWorker()
 }
 
-// downtime stops every service, lets the time d pass, and starts them again. Skipping time that way uses no CPU.
+// downtime stops every service, lets the time d pass, and starts them again. That is cheaper than a plain sleep, during
+// which the services would keep polling.
 func (s *system) downtime(d time.Duration) {
 	s.disconnect()
 	time.Sleep(d)

@@ -120,8 +120,9 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	pl.count(how)
 	pl.background.Go(func() {
 		if how != terminates {
-			// Let the connections fail first. go-amqp 1.7.0 can block for ever in a send
-			// that is cancelled just as its link closes, and a real kill cancels nothing.
+			// Let the connections fail before stop cancels the process's context. go-amqp 1.7.0 can block for ever in a
+			// send that is cancelled just as its link closes. A real kill cannot cause that, because it cancels no
+			// context.
 			time.Sleep(time.Microsecond)
 		}
 		stop()
@@ -135,8 +136,8 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	})
 }
 
-// killAt kills a process when one of its requests matches the fault rule s.Rule. The request or its response is
-// lost, or the request is applied after the replacement process has started.
+// killAt kills a process when one of its requests matches the fault rule s.Rule. For the fault killsAt, that request or
+// its response is lost. For killsLate, the request is applied after the replacement process has started.
 func (pl *player) killAt(r *running, s step) {
 	pl.mu.Lock()
 	generation := r.generation

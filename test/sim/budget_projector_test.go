@@ -77,8 +77,9 @@ func TestEventBudget_ReportsExtraOperations(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				spent := w.spendOnEvents(func() {
 					w.Arm(test.rule)
-					// Delay the handler until the next receive call has started. The SDK would release a redelivery that arrived
-					// before that call, and the release would count as a settlement.
+					// Delay the handler until the projector's next receive call has started. If a redelivery arrived
+					// while no receive call was active, the SDK would release it to the broker, which would count as a
+					// settlement.
 					w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 				})
 				if found := differences(spent, eventBudget); !slices.Equal(found, test.want) {

@@ -99,8 +99,8 @@ func TestDiagram_ShowsEveryFault(t *testing.T) {
 	})
 }
 
-// runWithFencedOwner runs a task whose first worker stays alive, but loses its claim writes until another worker has
-// taken over and completed the task.
+// runWithFencedOwner runs a task whose first worker stays alive, but cannot renew its lease. A fault rule drops that
+// worker's writes to the claim until another worker has taken over and completed the task.
 func runWithFencedOwner(w *world) {
 	w.orchestrator()
 	w.workerWith("worker-1", handlers, 1, w.pace.grace)

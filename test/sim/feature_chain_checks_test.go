@@ -53,7 +53,7 @@ func (s *simulation) chainState() chainState {
 				Customer, Request string
 				State             int
 			}
-			switch _ = json.Unmarshal(v.text, &document); { // fails harmlessly for a deleted item
+			switch _ = json.Unmarshal(v.text, &document); { // a deleted item has no text to decode, so ignore the error
 			case strings.HasPrefix(v.id, "order-"):
 				state.stored[v.id] = document.Request
 			case v.id == "item":

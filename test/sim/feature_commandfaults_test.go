@@ -18,8 +18,8 @@ func init() {
 		name: commandFaults, chance: 0.35, requires: []string{orchestrated}, causes: azureFails, stage: stageFaults, counts: []string{failsCommand},
 		generate: func(c *choice) {
 			for n, command := range slices.Clone(c.plan.Steps) {
-				// A signalsLate step sends its signal just before or after a wait times out. That time is not known
-				// yet, so the step must start the fault itself.
+				// A signalsLate step sends its signal just before or after a wait times out. That time is unknown while
+				// the plan is generated. So attach the fault to the step, instead of scheduling it separately as below.
 				if command.Kind == signalsLate && c.oneIn(2) {
 					c.plan.Steps[n].For, c.plan.Steps[n].Rule = c.time(2*second, 70*second), c.commandFault()
 				}

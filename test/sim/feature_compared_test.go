@@ -21,8 +21,8 @@ func (c *choice) comparableMishap(behaviours []behaviour) mishap {
 	return m
 }
 
-// scriptCompared applies one change to the scripted downstream responses of all tasks whose results are compared
-// across equivalent handlers, so that those tasks still get the same responses.
+// scriptCompared changes the scripted downstream responses of the tasks that "four-forms" compares. It computes the
+// change once and applies it to each of them, so that they all still get the same responses.
 func (c *choice) scriptCompared(change func(vendorStep, []mishap) []mishap) {
 	var changed []mishap
 	c.eachTask(func(_ *choice, t *taskSpec) {

@@ -19,8 +19,7 @@ const (
 // calls in advance, so a worker that runs out of tasks leaves some of them unused.
 const lastReservation = 2 * second
 
-// tokenLead is the longest time for which an authorised call may still wait for its token of the shared rate
-// limit.
+// tokenLead is the longest time that the shared rate limit may still delay a call after the claim has authorised it.
 const tokenLead = 1250 * time.Millisecond
 
 // oldestToken is how long a rate-limit token stays usable after a worker has reserved it.
@@ -49,8 +48,8 @@ func init() {
 	})
 }
 
-// limitRates submits a backlog of a rate-limited task type, and gives half of the shared task types a rate limit
-// too.
+// limitRates submits a backlog of a rate-limited task type. It also gives a rate limit to about half of the other task
+// types, except those that a feature has reserved for itself (Own).
 func (c *choice) limitRates() {
 	limit := oneOf(c, rate{1, time.Minute}, rate{6, time.Minute}, rate{2, 10 * second}, rate{5, 10 * second}, rate{1, second}, rate{3, second})
 	form, s := oneOf(c, goLists, yamlLists), oneOf(c, endpoints(fleetRate)...)

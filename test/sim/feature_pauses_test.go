@@ -55,8 +55,9 @@ func (c *choice) pauseOverDeadline() {
 	}
 	c.eachTask(func(c *choice, t *taskSpec) {
 		c.script(t, func(s vendorStep, script []mishap) []mishap {
-			// Throttle only steps with a single request. A step that is throttled between its requests has an unknown outcome,
-			// and its key window may expire during the pause.
+			// Throttle only steps with a single request. If a step's second request is throttled, its first was
+			// applied, so its outcome is unknown. The task could then fail because its key window expires during the
+			// pause.
 			if !t.Fixed && s.idempotent && s.items == 1 && c.oneIn(2) {
 				return slices.Insert(script, 0, mishap{throttles, c.time(second, time.Minute)})
 			}

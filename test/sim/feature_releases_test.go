@@ -95,8 +95,8 @@ func (s *simulation) release(st step, change func(*release)) {
 }
 
 // breakages chooses an incompatible code change for each workflow. The change affects the newest applied step, whose
-// result may not be recorded yet. A step that has not run yet would not do: changing it is compatible, and the later
-// rollback would then be what breaks the workflow.
+// result may not be recorded yet. Changing a step that has not run yet would be compatible: the workflow would run the
+// changed step, and break only when the release is rolled back.
 func (s *simulation) breakages(st step) map[string]breakage {
 	broken := map[string]breakage{}
 	for n, t := range s.tasks() {

@@ -81,8 +81,8 @@ func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
 	for _, slot := range slots {
 		s.mu.Lock()
 		r := s.slots[slot]
-		// Disconnect the worker here, because endProcess skips one that is already stopping. Such a worker may still be
-		// finishing its tasks.
+		// endProcess skips a worker that is already stopping, although that worker may still be finishing its tasks. So
+		// cut the worker's connections first.
 		s.hub.Isolate(r.id)
 		s.mu.Unlock()
 		s.endProcess(r, r.generation, kills, second)
@@ -102,7 +102,8 @@ func (s *simulation) consumeSource(w *workerSetup) {
 		}
 	}
 	if stateOf[typeFrom](s).adopted.Load() {
-		c.TypeFrom = `(.subject | split("!")[0]) + "/"` // see twinSubjects
+		// Cut the Subject at "!", so that all twinSubjects, such as "twin!" and "twin!!", give the same type.
+		c.TypeFrom = `(.subject | split("!")[0]) + "/"`
 	}
 }
 
@@ -152,7 +153,7 @@ func (p *plan) message(id, payload string) *azservicebus.Message {
 }
 
 // sdkClient returns a Service Bus client such as a user would create, but wrapped in amqpfilter. Without the filter,
-// the SDK busy-loops after some AMQP errors (see the variable closures), and virtual time cannot advance.
+// the SDK busy-loops after some AMQP errors (see "closures" in feature_azure_test.go), and virtual time cannot advance.
 func (s *simulation) sdkClient(id string) *azservicebus.Client {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		ApplicationID: id,

@@ -27,7 +27,7 @@ const (
 	stageDeployment stage = iota // chooses the processes, queues and subscriptions
 	stageForms                   // declares the task types, and adds a few tasks of each
 	stageTasks                   // adds further tasks
-	stagePrograms                // inserts instructions into workflows; no later stage may move them
+	stagePrograms                // inserts sleeps, waits and the like into workflows; later stages keep their positions
 	stageScripts                 // chooses the downstream's response to each request
 	stageSteps                   // adds faults, and requests from clients and operators
 	stageFaults                  // adds faults whose timing depends on the requests that stageSteps added
@@ -51,7 +51,7 @@ type feature struct {
 	requires []string
 	excludes []string // features that the product cannot combine with this one
 	causes   trouble
-	taskless bool // the feature affects no task, so the statistics of feature pairs omit it
+	taskless bool // the feature affects no task, so possiblePairs does not pair it with other features
 	ambient  bool // the feature affects every task, and so need not call simulation.actedOn
 
 	stage    stage
@@ -63,7 +63,7 @@ type feature struct {
 
 	entities     func(*plan, *brokeremulator.Config)
 	start        func(*simulation)               // called before the first process starts
-	worker       func(*simulation, *workerSetup) // player.mu is held for this hook and the next two
+	worker       func(*simulation, *workerSetup) // worker, orchestrator and processes are called with player.mu held
 	orchestrator func(*simulation, *orchestratorsvc.Config)
 	// processes maps a kind of process, such as "producer", to a function that starts one and sets running.stop.
 	processes map[string]func(*simulation, *running)

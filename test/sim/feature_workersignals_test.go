@@ -19,8 +19,8 @@ import (
 // key, instead of with taskctl.
 const workerSignals = "worker-signals"
 
-// checkReached names the check that, if Worker.Signal succeeds, the signal is stored in the claim of the workflow
-// that waits to be woken (claim/C30).
+// checkReached names this check: if Worker.Signal succeeds, the signal is in the claim of the waiting workflow
+// (claim/C30).
 const checkReached = "REACHED"
 
 const (
@@ -38,8 +38,8 @@ func init() {
 		name: workerSignals, chance: 0.6, steady: true, requires: []string{queueSignals}, stage: stageSteps, counts: []string{signalsByKey, signalsEarly, signalsOnRetry},
 		checks: []string{checkReached},
 		start: func(s *simulation) {
-			// Keep workers from recording message types. A signal must still find a claim that was created before
-			// -type-from was set.
+			// Workers record the message types that they see, so that a sender can compute claim ids. Make those writes
+			// fail: a signal must find a claim from before -type-from was set even without the recorded types.
 			if s.plan.has(adoptsTypeFrom) {
 				s.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: http.StatusForbidden})
 			}
@@ -85,7 +85,8 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 	if s.lacksPresentType(sent) {
 		present := s.h.claim(standalone.ClaimID(message.Tasks, signal.MessageType, signal.Key))
 		s.expect(checkReached, present != nil && present.doc != nil && claimVersion{document: present.doc}.copiesOf(sent) > 0, "Worker.Signal has accepted %s, but no claim has it", sent.Value)
-		// Report the signal as neither accepted nor rejected, because a replay of the task may still read it.
+		// The signal has missed its task, but a replay of the task may still read it. So return 503, which counts as
+		// neither accepted nor rejected.
 		return http.StatusServiceUnavailable, "the signal is an early one"
 	}
 	s.count(signalsByKey)

@@ -50,8 +50,8 @@ func (c *choice) conditional(steps []vendorStep) *taskType {
 	return t
 }
 
-// listIn returns a task type with the given steps, for use only by the calling simulation feature. form selects how
-// the handler is written: goLists, yamlLists or conditionalLists.
+// listIn returns a task type with the given steps. Only the simulation feature that calls listIn may create tasks of
+// that type. form selects how the handler is written: goLists, yamlLists or conditionalLists.
 func (c *choice) listIn(form string, steps []vendorStep) *taskType {
 	t := &taskType{Form: form, Steps: steps}
 	if form == conditionalLists {

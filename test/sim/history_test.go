@@ -26,7 +26,7 @@ type history struct {
 	bubble   string    // identifies this run's synctest bubble in goroutine stack dumps
 	lasted   time.Duration
 	faults   map[string]int
-	gone     map[string]uint64 // by process: the position of the event log when it was stopped or killed
+	gone     map[string]uint64 // for each stopped or killed process, the event log's position at that moment
 	lives    map[string]*life  // the lifetime of each worker process; guarded by player.mu
 	problems []string          // errors of the simulation itself, or of a process that exited
 }

@@ -94,8 +94,8 @@ func (i *inspection) transition(v version, c *commit) {
 	}
 }
 
-// markChanged checks a change of an execution's "unsent" mark. The mark may only be cleared, in the run that set
-// it, and once the task is in the queue or the outbox.
+// markChanged checks a change of an execution's "unsent" mark. The only valid change is to clear the mark. That must
+// happen in the run that set it, and the task must be in the queue or the outbox by then.
 func (i *inspection) markChanged(id string, old, next *document, outbox bool) {
 	i.exercise("O9")
 	if next.UnsentRun != 0 || old.Status != "RUNNING" || old.Run != old.UnsentRun {
@@ -128,7 +128,8 @@ func (i *inspection) outboxDeleted(v version) {
 	x := i.runs[task]
 	another := false
 	for _, other := range i.outbox {
-		// A fan-out's child may have a second entry for the same message, in its own partition.
+		// The entry is not needed if another entry will send the same message. A fan-out's child may have such a second
+		// entry in its own partition.
 		another = another || other.MessageID == e.MessageID
 	}
 	if x != nil && x.doc.Status == "RUNNING" && x.doc.Run == e.Run && !another {

@@ -11,7 +11,8 @@ import (
 
 // The checks in this file compare what the product reports to an operator with what the downstream has really applied.
 
-// cancelRequested checks the write that sets cancelRequested in a leased claim.
+// cancelRequested checks the write that requests the cancel of a leased claim. Only an orchestrator may make that
+// write, and it must not change the claim's status, fence or holder.
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
 	i.exercise("C12")
 	i.claimOf(id).authorised, i.claimOf(id).lastCall = true, ""
@@ -35,8 +36,8 @@ func (i *inspection) cancelReturned(e *control.Event) {
 	}
 }
 
-// calledAfterCancel reports a violation for a downstream request after a cancel, unless the request belongs to the
-// one call that was already authorised.
+// calledAfterCancel reports a violation for a downstream request after a cancel. One call is exempt: a worker that held
+// the claim at the cancel may already have been authorised to make it.
 func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
 	if !s.stopped && !s.doc.CancelRequested {
 		return
@@ -47,7 +48,8 @@ func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
 	s.lastCall = c.name()
 }
 
-// effectsSoFar returns the steps that the product has applied for a task, by their names in its claim.
+// effectsSoFar returns the names of the task's steps that the downstream has applied, as the claim spells them. It
+// omits effects that an operator has applied by hand.
 func (i *inspection) effectsSoFar(task string) (steps []string) {
 	for _, e := range i.ledger[task] {
 		if !e.byHand && e.seq < i.now.seq {
@@ -96,18 +98,20 @@ func (i *inspection) serverTime() time.Time {
 	return now
 }
 
-// replayRan checks that a safe replay after the faults made progress. Its run must have made a call, completed the
-// task, or failed because the handler had changed.
+// replayRan checks a replay that had the verdict "safe" and started after the simulation's faults had ended. Its run
+// must have made a call, completed the task, or failed because the handler had changed.
 func (i *inspection) replayRan(task string, s *claimSeen) {
 	if s.mustRun == 0 || s.stopped {
 		return
 	}
 	i.exercise("C14")
 	// The downstream may see no call if a workflow has no step left, a connection is refused or middleware intervenes.
+	// Where that is possible, it is enough that the run has acquired the claim.
 	p := &i.h.plan
 	callless := p.Specs[task].Program != nil || p.typeOf(task).Undo != nil || p.Outages != nil || p.has(middleware)
 	ran := slices.Contains(s.calledIn, s.mustRun) || callless && s.acquiredIn >= s.mustRun
-	if !ran && !s.completed && !s.failed["HandlerChanged"] { // a changed handler must not call (claim/C11)
+	// HandlerChanged is exempt, because a worker must make no call after the task's handler has changed (claim/C11).
+	if !ran && !s.completed && !s.failed["HandlerChanged"] {
 		i.violate("C14", "the safe replay of %s made no call: %s", task, s.doc.short())
 	}
 }
@@ -142,7 +146,8 @@ func (i *inspection) pauseUnread(client string) {
 	}
 }
 
-// knowsPause reports whether a worker has read that a type is paused. A lagging replica may hide that.
+// knowsPause reports whether a worker has certainly read that a type is paused. It returns false if the simulation has
+// lagging replicas, because even a successful read may then miss the pause.
 func (i *inspection) knowsPause(worker, taskType string) bool {
 	p := i.pauses[taskType]
 	return p != nil && !p.over && p.reads[worker] >= pauseKnown && !i.h.plan.claimsLag()

@@ -7,7 +7,7 @@ import (
 
 // The checks of task types that are a fixed list of steps.
 const (
-	checkNone  = "NONE"  // if the reported effect is "none" or "partial", only the reported steps were applied
+	checkNone  = "NONE"  // the effect "none" means that no step was applied, and "partial" that only the reported ones were
 	checkSteps = "STEPS" // the downstream has applied every step of a task that is reported as COMPLETED
 )
 
@@ -50,8 +50,8 @@ func (p *plan) stepOf(task string, e ledgerEntry) string {
 	return e.step
 }
 
-// lagHides reports whether a stale read of the claim can explain why a task's reported state lacks a step: replicas
-// lag in this simulation, and the stored claim does have the step's result.
+// lagHides reports whether a stale read of the claim can explain why a task's reported state lacks a step. It can if
+// replicas lag in this simulation, and the stored claim does have the step's result.
 func (s *simulation) lagHides(task, step string) bool {
 	c := s.h.claim(s.claimID(task))
 	return s.plan.claimsLag() && c != nil && c.doc.hasResult(step)

@@ -144,8 +144,8 @@ func TestProjectRepair_DuplicatesWithoutAnEntityAreAppliedOnce(t *testing.T) {
 	})
 }
 
-// A repair cannot move an event to another container, where the original's receipt could not prevent a second
-// effect (receipt/R13).
+// A repair must not move an event to another container. The original's receipt stays in the first container, so it
+// could not prevent a second effect in the other (receipt/R13).
 func TestProjectRepair_StaysWhereTheOriginalIsGuarded(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{})

@@ -22,10 +22,10 @@ type backlogPlan struct{ FromRun map[string]int }
 
 // letterWatch is the state of checkLetter. Only the operator's goroutine uses it.
 type letterWatch struct {
-	seen    map[string]taskReport // for each task, the first report of its latest failure after the faults ended
+	seen    map[string]taskReport // for each task, the report in which its latest failure was first seen once the faults had ended
 	checked map[string]bool
-	// prompt has, for each task, the latest failed run that was checked for a dead letter within seconds of the
-	// failure. That limit applies only if no faults are injected into Azure.
+	// prompt has, for each task, the latest run that got a stricter check: its dead letter must exist within seconds of
+	// the failure, not just within letterDelay. That check runs only if no faults are injected into Azure.
 	prompt map[string]int
 }
 
@@ -78,7 +78,7 @@ func (s *simulation) observeLetter(r taskReport) {
 	}
 }
 
-// untouchedFailure reports whether a run failed a few seconds ago or more, and no replay or resolve has followed.
+// untouchedFailure reports whether a run failed more than five seconds ago, and no replay or resolve has followed.
 func (s *simulation) untouchedFailure(r taskReport) bool {
 	versions := s.claimsOf(r.id)
 	n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status == "FAILED" && v.Run == r.run })
@@ -104,8 +104,8 @@ func (s *simulation) checkLetter(r taskReport) bool {
 	return true
 }
 
-// messageDeleted reports whether a fault deleted the dead letter of a task's last failure, or the
-// message that would have become it.
+// messageDeleted reports whether a fault deleted the message of a task's last attempt, before or after it was
+// dead-lettered.
 func (s *simulation) messageDeleted(task string) bool {
 	var acquired claimVersion
 	versions := s.claimsOf(task)

@@ -130,7 +130,8 @@ func storesMessage(e control.Event) bool {
 
 // A workflow consumes each signal once, on every kind of queue and subscription (claim/C17).
 func TestQueueSignal_FinishesTheWaitOnEverySource(t *testing.T) {
-	// A wait in place stores no message, so each of its two signals does (claim/C31).
+	// stored is how often a worker saves the task's message in Cosmos DB. Normally it does so once, at the first wait.
+	// If it waits in place, it instead saves the message for each of the two signals that it consumes (claim/C31).
 	for source, stored := range map[standalone.Source]int{ordersQueue: 1, shipping: 1, billing: 2, sessionQueue: 2, sessionsOfTopic: 2} {
 		t.Run(source.Entity(), func(t *testing.T) {
 			inApprovals(t, source, func(t *testing.T, a *approvals) {

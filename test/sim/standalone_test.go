@@ -171,9 +171,9 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 					releases++
 				}
 			}
-			// The upper limit has three parts. The worker releases the message once. The link's 8 AMQP credits can
-			// each bring it back, which adds 8 releases. Between two receive calls, the SDK may also release it once
-			// for each remaining credit, which adds 8+7+...+1.
+			// The upper limit has three parts. The worker releases the message once. Service Bus may redeliver it for
+			// each of the link's 8 AMQP credits, which adds 8 releases. Between two receive calls, the SDK may also
+			// release it once for each remaining credit, which adds 8+7+...+1.
 			if releases > 1+8+8*9/2 {
 				t.Errorf("%s: %d releases", name, releases)
 			}

@@ -33,7 +33,7 @@ const (
 )
 
 // These are the JSON responses of a gateway in front of the downstream. Only gatewayTimesOut lets the request through.
-// The others occur before the idempotency key is looked up, so they can also hit a repeated request.
+// The others reject it before the downstream sees it, even if its idempotency key already has a stored response.
 const (
 	gatewayFails       behaviour = "gateway: 502"
 	gatewayUnavailable behaviour = "gateway: 503"
@@ -55,7 +55,7 @@ const (
 	operationFails behaviour = "vendor: the operation fails"
 )
 
-// A plan never chooses these responses. The fake downstream gives them when an idempotency key repeats, or during
+// A simulation never scripts these responses. The fake downstream gives them when an idempotency key repeats, or during
 // an outage.
 const (
 	keyInUse behaviour = "vendor: 409 for a key in use"
@@ -164,11 +164,13 @@ type vendor struct {
 	operations []vendorOperation
 	ledger     map[string][]ledgerEntry // the applied effects, by task
 	arrivals   map[string][]arrival     // by task id: the received requests that asked the downstream to apply an effect
-	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
-	read       uint64                   // the last event that readOutgoing has seen
-	jumped     time.Duration            // the sum of the emulators' clock jumps that readOutgoing has seen
-	responded  map[string]time.Time     // for each task, when the last response to a call or poll was sent
-	visits     []visit
+	// sent holds the MessageIds of sends to outgoingQueue: true if the message is enqueued, false if a fault has hit
+	// its send and it has not arrived. The map is nil if the simulation has no such queue.
+	sent      map[string]bool
+	read      uint64               // the last event that readOutgoing has seen
+	jumped    time.Duration        // the sum of the emulators' clock jumps that readOutgoing has seen
+	responded map[string]time.Time // for each task, when the last response to a call or poll was sent
+	visits    []visit
 }
 
 func effectID(task, step string, item int) string { return fmt.Sprintf("%s.%s.%d", task, step, item) }

@@ -187,7 +187,7 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 // orchestrator starts the orchestrator. Tests call its API directly, without a network.
 func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
-// orchestratorAs starts an orchestrator with the given id. The boolean decides whether it receives completion events.
+// orchestratorAs starts an orchestrator with the given id. It receives completion events only if listens is true.
 func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestratorsvc.Config)) (stop func()) {
 	cfg := orchestratorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)

@@ -80,8 +80,8 @@ func (c *Consumer) Collect(credit int) []Reservation {
 }
 
 // Close removes the consumer from the queue. Reserved messages that Collect has not returned yet become available at
-// once. The others become available on Reservation.Begin or Reservation.Cancel. Message locks remain valid, except that
-// a session consumer releases its session lock and that session's message locks.
+// once. A message that Collect has returned stays reserved until its Reservation's Begin or Cancel is called. Message
+// locks remain valid, except that a session consumer releases its session lock and that session's message locks.
 func (c *Consumer) Close() {
 	q := c.queue
 	now := q.begin()

@@ -23,7 +23,7 @@ type Queue struct {
 	entity    string      // the path in lower case, for fault rules and events
 	quota     *quota
 
-	source       *Queue                                     // source is a dead-letter queue's parent queue. For a subscription, it is the topic's input queue.
+	source       *Queue                                     // a dead-letter queue's parent queue, or the input queue of a subscription's topic
 	deadLetters  *Queue                                     // nil for a dead-letter queue or a topic input queue
 	transferred  *Queue                                     // the transfer dead-letter queue (see TransferSuffix); nil if deadLetters is nil
 	isDeadLetter bool                                       // delivery counts are frozen and messages do not expire

@@ -8,7 +8,7 @@ import (
 
 // restore rebuilds the namespace from a snapshot without writing to the journal.
 func (n *Namespace) restore(past *Snapshot) error {
-	// Restore topics before subscriptions, and subscriptions in creation order, which is their delivery
+	// Restore topics before subscriptions. Restore subscriptions oldest first, because a topic delivers to them in that
 	// order.
 	slices.SortStableFunc(past.Entities, func(a, b Description) int {
 		if (a.Subscription == nil) != (b.Subscription == nil) {
@@ -57,7 +57,8 @@ func (n *Namespace) restoreEntity(d Description, contents map[string]*Contents) 
 
 func (n *Namespace) refillAll(was times, contents map[string]*Contents, queues ...*Queue) {
 	for _, q := range queues {
-		q.times = was // excludes q.used (the last activity), which is not persisted, so the AutoDelete period restarts
+		// The time of the last activity, q.used, is not persisted. So the queue's AutoDelete period starts again.
+		q.times = was
 		q.wind()
 		if c := contents[q.entity]; c != nil {
 			q.refill(c)
@@ -77,8 +78,8 @@ func (q *Queue) refill(c *Contents) {
 		q.history.add(s)
 	}
 	q.shelf.entries = make([]*entry, 0, len(c.Messages))
-	// taken is the index after the last locked message, where the search for available messages resumes (shelf.cursor).
-	// q.resume puts the available messages before it into shelf.returned, so that they are still delivered.
+	// The search for available messages (shelf.cursor) resumes after the last locked message, at the index "taken". It
+	// would miss the available messages before that index, so q.resume puts those into shelf.returned.
 	taken := 0
 	for i := range c.Messages {
 		e := q.entryOf(&c.Messages[i])

@@ -126,7 +126,8 @@ func (r *rig) kinds() []string {
 	return kinds
 }
 
-// used returns the bytes counted against an entity's quota, after processing overdue deadlines.
+// used returns the bytes counted against an entity's quota. It peeks first, which makes the queue process whatever has
+// become due, such as an expiry.
 func (r *rig) used(path string) int64 {
 	r.t.Helper()
 	e, err := r.ns.Find(path)

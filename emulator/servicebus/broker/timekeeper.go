@@ -9,8 +9,8 @@ import (
 )
 
 // timekeeper is the background timer goroutine, and the namespace's only goroutine. It wakes each queue at its earliest
-// deadline, measured by the emulator's clock. A queue moves its wake-up only to an earlier time. If its deadline moves
-// later, the queue is woken too early, which is cheap.
+// deadline, measured by the emulator's clock. A wake-up is rescheduled only if the deadline moves earlier. If the
+// deadline moves later, the queue is still woken at the old time, which is cheap.
 type timekeeper struct {
 	hub  *control.Hub
 	mu   sync.Mutex

@@ -54,7 +54,8 @@ func TestDocs_ListEveryTelemetryName(t *testing.T) {
 		}
 	}
 	for n := range docs {
-		if !code[n] && n != "oneeffect.worker" { // a service's role name, not a metric or attribute
+		// Skip "oneeffect.worker": the page mentions it as a cloud role name, not as a metric or attribute.
+		if !code[n] && n != "oneeffect.worker" {
 			t.Errorf("docs/reference/tracing.md explains %s, which no code has", n)
 		}
 	}

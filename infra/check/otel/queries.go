@@ -54,8 +54,8 @@ var columns = map[string]func(envelope) string{
 	},
 }
 
-// aggregated stands in for the columns valueCount and valueMax. It returns placeholder text if e is a row of a
-// histogram, and otherwise "", which means that e has no such value.
+// aggregated reads the columns valueCount and valueMax, which only a histogram's rows have. It returns placeholder text
+// if e is such a row, and otherwise "".
 func aggregated(e envelope) string {
 	if m := e.Data.BaseData.Metrics; len(m) > 0 && m[0].Max != nil && *m[0].Max > 0 {
 		return "a number"
@@ -100,9 +100,9 @@ func (in *Ingestion) Missing(queries []string) (missing []string) {
 	return missing
 }
 
-// DeadLetters adds up the exported rows of the dead-letter counter for a reason, as the alerts do. It also reports
-// whether the process has exported its metrics again since then. From that point on, a counter that is wrongly
-// exported as cumulative shows up as too large a sum.
+// DeadLetters adds up the exported rows of the dead-letter counter for a reason, as the alerts do. The result "final"
+// reports whether the process has exported its metrics again since the first such row. Wait for that: a counter that is
+// wrongly cumulative repeats its value in each export, and only then is the sum too large.
 func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -114,8 +114,8 @@ func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 			case m.Name == "oneeffect.servicebus.dead_letters" && properties["oneeffect.reason"] == reason:
 				sum, role = sum+m.Value, e.role()
 			case sum > 0 && e.role() == role && properties["oneeffect.state"] == "configured":
-				// Detect later exports by counting the rows for the configured number of slots, which every export
-				// contains. An export has at most two: one for the source entity, and one for the retry queue.
+				// This row reports the configured number of slots. Every export has one such row for the source entity,
+				// and at most one more, for the retry queue. So counting these rows detects later exports.
 				exports++
 			}
 		}

@@ -108,8 +108,8 @@ func (t *table) writeRow(row []string) {
 	}
 }
 
-// copied identifies the cells that operators copy: those whose column header or row label has one of these
-// words. Such cells are never wrapped, even if they contain spaces.
+// copied lists the words that mark a cell as text that operators copy and paste. If a cell's column header or row label
+// has one of these words, the cell is never wrapped, even if it contains spaces.
 var copied = []string{"key", "id", "next"}
 
 // word matches text up to where a line may end: after spaces, or between JSON's fields.

@@ -9,7 +9,7 @@ import (
 )
 
 // If the event log overflows, the awaited event may be among those dropped, so await must fail. An overflow before
-// the call of skip does not matter.
+// log.skip is no error, because skip discards all earlier events anyway.
 func TestEventLog_ReportsDroppedEvents(t *testing.T) {
 	if testing.Short() {
 		t.Skip("overflows the event log")

@@ -132,7 +132,7 @@ func TestVerify_DetectsRemovedAddedOrMovedRecord(t *testing.T) {
 			}
 		}
 	}
-	// A replaced record whose own hash is valid is detected only because the next record stores the original's hash.
+	// Change a record and recompute its own hash. Verify must still fail, because the next record stores the old hash.
 	var replaced Record
 	if err := json.Unmarshal([]byte(all[1]), &replaced); err != nil {
 		t.Fatal(err)
@@ -172,7 +172,8 @@ func chained(t *testing.T, all []Record) []string {
 	return out
 }
 
-// Anyone who can write the file can recompute its hashes, so Verify also compares the last hash (evidence/V4).
+// Anyone who can write the records file can recompute its hashes. So Verify also compares the last hash (the head) with
+// the copy in the manifest or from the caller (evidence/V4).
 func TestVerify_DetectsRecomputedChainByHead(t *testing.T) {
 	dir, head := recorded(t, PurposeProbes, records(t))
 	forged := verified(t, dir, "").Records
@@ -204,8 +205,8 @@ func TestVerify_DetectsRecomputedChainByHead(t *testing.T) {
 	}
 }
 
-// Even with an intact chain, Verify detects a missing field (evidence/V1), a class that the observations do not
-// imply (V2), and a changed fixture or a missing case (V6).
+// Even if the hash chain is intact, Verify detects a missing field (evidence/V1), a classification that does not follow
+// from the record's observations (V2), and changed test data or a missing probe case (V6).
 func TestVerify_DetectsForgedContentInIntactChain(t *testing.T) {
 	dir, _ := recorded(t, PurposeProbes, records(t))
 	for _, c := range []struct {

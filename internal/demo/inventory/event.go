@@ -131,9 +131,9 @@ func ParseStockEvent(body []byte) (StockEvent, error) {
 	return StockEvent{}, fmt.Errorf("%w: type is %q, want %s or %s", message.ErrPoison, eventType, TypeReservation, TypeStockCount)
 }
 
-// decodeData decodes an event's data into v. It also accepts PascalCase field names, which .NET writes by
-// default. If the data has a lower-case "sku", names must match exactly, so that an unknown field is not
-// mistaken for a known one.
+// decodeData decodes an event's data into v. It ignores the case of field names, because .NET writes PascalCase by
+// default. The exception is data with a lower-case "sku", which is evidently not PascalCase. Its names must match
+// exactly, so that an unknown field such as "Version" is not mistaken for "version".
 func decodeData[T any](eventType string, data jsontext.Value, v *T) error {
 	var exact struct {
 		SKU jsontext.Value `json:"sku"`

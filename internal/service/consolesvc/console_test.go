@@ -259,8 +259,8 @@ func TestConsole_ConcurrentActionsEmptyTheQueue(t *testing.T) {
 	})
 }
 
-// A compensated task has the verdict "inert", like an unreadable message. But unlike that message, it cannot run again
-// after a fix to the worker.
+// A compensated task and an unreadable message both have the verdict "inert". The unreadable message is worth replaying
+// after a fix to the worker. The compensated task cannot run again, so the console must not offer that.
 func TestConsole_OffersNoReplayOfACompensatedTask(t *testing.T) {
 	withConsole(t, func(c *console) {
 		const list, button, inert = "/dead-letters?source=orders", "Replay…", "Replay the inert ones"
@@ -351,7 +351,7 @@ func TestConsole_PreviewMarksASafeReplayOfAnUnknownOutcome(t *testing.T) {
 
 func TestConsole_FoldsBreakersBelowTheSearch(t *testing.T) {
 	withConsole(t, func(c *console) {
-		time.Sleep(time.Minute) // the worker has registered
+		time.Sleep(time.Minute) // wait for the worker to register
 		var reports []typestate.Report
 		for _, step := range []string{"pack", "label", "post"} {
 			reports = append(reports, typestate.Report{Worker: "worker", Type: "ship", Step: step, State: typestate.Open, ExpiresAt: time.Now().Add(time.Minute)})

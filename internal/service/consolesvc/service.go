@@ -23,8 +23,8 @@ var jqFallback = jq.Fallback
 
 // Dashboard returns a dashboard that serves only these queues. It does not authenticate.
 func (q *Queues) Dashboard() (*dashboard.Server, error) {
-	// jq's limits matter here too: the dashboard evaluates the workers' -key and -type-from expressions on dead
-	// letters.
+	// The dashboard evaluates the workers' -key and -type-from jq expressions on dead letters. So warn if package jq
+	// runs in its fallback mode, which has lower limits.
 	if err := jqFallback(); err != nil {
 		q.Log.LogAttrs(context.Background(), slog.LevelWarn, "jq expressions run with lower limits, so a large message may fail", slog.Any("err", err))
 	}
@@ -32,7 +32,7 @@ func (q *Queues) Dashboard() (*dashboard.Server, error) {
 	return dashboard.New(dashboard.Options{Queues: q, Workers: workers.Report, Log: q.Log})
 }
 
-// Serve serves the dashboard until ctx is cancelled. launch authenticates the operator's browser.
+// Serve serves the dashboard until ctx is cancelled. The parameter "launch" authenticates the operator's browser.
 func (q *Queues) Serve(ctx context.Context, listener net.Listener, launch *auth.Launch) error {
 	pages, err := q.Dashboard()
 	if err != nil {

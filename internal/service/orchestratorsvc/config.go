@@ -154,8 +154,8 @@ func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, constraints.MaxLoc
 
 // Constraints returns the orchestrator's timeouts and limits in the form that package constraints validates.
 func (c *Config) Constraints() constraints.Settings {
-	// Of the suffixes that oneeffect appends to a MessageId, a retry's is the longest. The other suffixes contain
-	// a run number or a fencing token, of at most 19 digits.
+	// Find the length of the longest suffix that oneeffect appends to a MessageId, which is a retry's. The other
+	// suffixes are shorter, because their run number or fencing token has at most 19 digits.
 	suffix := len(message.CopyMessageID("", rand.Text()))
 	return constraints.Settings{
 		Events: constraints.Entity{Lock: constraints.Is("-lock", c.lock())},

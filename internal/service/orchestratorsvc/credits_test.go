@@ -78,7 +78,7 @@ func TestCredits_TenReconcilersUseAQuarter(t *testing.T) {
 			services.StartOrchestrator(f, fmt.Sprint("orchestrator-", i), func(*orchestratorsvc.Config, *process.Deps) {})
 		}
 		time.Sleep(20 * time.Second)
-		const startup = 3 * replicas // peeks that check the links and the dead-letter queue
+		const startup = 3 * replicas // credits for the peeks with which replicas check their links and dead-letter queue at startup
 		if spent := f.ServiceBus.CreditsSpent() - before; spent < replicas*deadLetters || peak() > 250+startup {
 			t.Errorf("the sweeps spent %d credits, up to %d a second; want at least %d, up to 250 a second", spent, peak(), replicas*deadLetters)
 		}

@@ -157,7 +157,7 @@ func TestConfig_LeaseFitsExplicitDurations(t *testing.T) {
 		"-lock=1m -challenger-margin=10s": {lease: 54 * time.Second},
 		"-lock=15s -renewal=8s":           {lease: 15 * time.Second, warns: true},
 		"-lock=15s -owner-margin=7s":      {lease: 15 * time.Second, warns: true},
-		"-lock=1m -renewal=100s":          {lease: 5 * time.Minute, warns: true}, // the default lease of release 0.1.0
+		"-lock=1m -renewal=100s":          {lease: 5 * time.Minute, warns: true}, // falls back to release 0.1.0's default lease
 		"-lock=15s -owner-margin=10s":     {lease: 5 * time.Minute, warns: true},
 	} {
 		s, log, err := configure(t, withHandler(ordinary), strings.Fields(args)...)

@@ -74,8 +74,8 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 // jqFallback is a variable so that a test can replace it.
 var jqFallback = jq.Fallback
 
-// warnOfFallback logs a warning if the worker may evaluate jq expressions, and package jq cannot enforce its resource
-// limits in the usual way, which depends on gojq's internals (see jq.Fallback).
+// warnOfFallback logs a warning if the worker may evaluate jq expressions, and package jq has fallen back to lower
+// resource limits. That happens if it cannot use gojq's internals to measure an expression's work (see jq.Fallback).
 func (s *Service) warnOfFallback() {
 	if len(s.yaml.Handlers) == 0 && s.cfg.Key == "" && s.cfg.TypeFrom == "" {
 		return

@@ -39,8 +39,9 @@ func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 	return fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
 }
 
-// lookUp returns how many live workers of this source have a handler for taskType, and how many are live in total.
-// Unlike count, it includes a worker that may be restarting. It is for a task that this worker cannot run.
+// lookUp is called for a task that this worker cannot run. It returns how many live workers of this source have a
+// handler for taskType, and how many are live in total. Unlike count, if no live worker has the handler, it also counts
+// one that had it and has stopped so recently that it may be restarting.
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	fleet, err := p.readSince(ctx, since)
 	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
@@ -50,9 +51,9 @@ func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (h
 	return having, live, err
 }
 
-// readSince returns registrations that are no older than since. While Cosmos DB fails, it returns the last result and
-// the error. It ignores message.ErrRefused: the registrations are in the claims container, which a worker with only
-// projections does not need.
+// readSince returns the registrations, as read at or after the given time. While Cosmos DB fails, it returns the last
+// result and the error. It ignores message.ErrRefused, because a worker with only projections needs no access to the
+// claims container, where the registrations are stored.
 func (p *peers) readSince(ctx context.Context, since time.Time) (registry.Fleet, error) {
 	select {
 	case p.lock <- struct{}{}:

@@ -20,8 +20,9 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// packing is the duration of the task's first step. It makes the message's lock start at the end of one second, and
-// the lease at the start of the next. That is the worst case for Cosmos DB's clock, which has whole seconds.
+// packing is the duration of the task's first step. The test sends the message this long before a whole second, so the
+// lock starts in one second, and saving the step's result renews the lease in the next. That is the worst case for a
+// takeover, because Cosmos DB's clock has only whole seconds.
 const packing = 10 * time.Millisecond
 
 // slowShip returns a handler with two steps: a short one, and one that runs until it is cancelled.
@@ -112,7 +113,8 @@ func TestResume_FollowsTheExpiryOfAShortLock(t *testing.T) {
 		{name: "subscription", sendTo: "shop", Standalone: workersvc.Standalone{Topic: "shop", Subscription: "shipping"}},
 	} {
 		for _, c := range []struct{ lock, lease, limit time.Duration }{
-			// The lease cannot be as short as this lock, so resuming also takes a scheduled retry.
+			// The shortest default lease outlasts this lock. The redelivery finds the claim still leased, and has to
+			// wait for a retry.
 			{5 * time.Second, 9 * time.Second, 17 * time.Second},
 			{15 * time.Second, 9 * time.Second, 16 * time.Second},
 			{time.Minute, 54 * time.Second, 61 * time.Second},

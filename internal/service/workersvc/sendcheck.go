@@ -19,8 +19,9 @@ import (
 
 const (
 	maxDestinations = 64
-	// sendCheckTimeout applies to the check that the worker can reach its -send-to entities: once to attaching the
-	// sender links, and again to closing their connection. The worker renews its registration only after both.
+	// sendCheckTimeout limits each of the two phases in which the worker checks its -send-to entities: attaching the
+	// sender links, and closing their connection. The check can therefore delay the renewal of the worker's
+	// registration by twice this time.
 	sendCheckTimeout = 7 * time.Second
 	maxCauseBytes    = 300
 )
@@ -94,8 +95,8 @@ func (c *sendChecker) check(ctx context.Context) *registry.SendCheck {
 	return &result
 }
 
-// attachAll attaches a sender link to each destination, and sends nothing. It has its own
-// connection, because a link that keeps failing makes a client replace the connection.
+// attachAll attaches a sender link to each destination, and sends nothing. It does not use the worker's own client,
+// because a link that keeps failing would make that client replace its connection.
 func (c *sendChecker) attachAll(ctx context.Context) []error {
 	client, err := servicebus.Dial(c.broker)
 	if err != nil {

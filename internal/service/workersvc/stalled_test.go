@@ -45,7 +45,8 @@ func TestRegistration_ShowsAStallAndItsCause(t *testing.T) {
 				startShipping(f, "a")
 				time.Sleep(time.Second)
 				rule := f.Arm(c.fault)
-				if c.fault.Match.Operation == "attach" { // an attached link is not authorised again, so force a new attach
+				// An open link is not authorised again. Detach it, so that the worker attaches and meets the fault.
+				if c.fault.Match.Operation == "attach" {
 					f.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: c.fault.Condition, Times: 1})
 				}
 				sendOrders(f, 1)
@@ -55,8 +56,8 @@ func TestRegistration_ShowsAStallAndItsCause(t *testing.T) {
 				}
 				f.Disarm(rule)
 				if c.fault.Match.Operation == "complete" {
-					// Wait longer in this case. The redelivered task is a duplicate that finishes no work, so the
-					// worker stays stalled until its failures expire.
+					// The redelivered task is a duplicate, so handling it does not count as finished work. The worker
+					// is reported as stalled until its failures are too old to count, so wait longer.
 					time.Sleep(5 * time.Minute)
 				}
 				time.Sleep(7 * time.Minute)

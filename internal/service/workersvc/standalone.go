@@ -72,7 +72,7 @@ type standaloneParts struct {
 	retries    servicebus.Attachment           // whether the retry queue's receiver is attached
 	stores     map[string]*cosmos.ReceiptStore // by container
 	projectors map[string]*projector.Projector // by container
-	outboxes   map[string]*outgoing.Dispatcher // by container, if a projection sends
+	outboxes   map[string]*outgoing.Dispatcher // by container; only those with a projection that sends messages
 }
 
 // keepReceipts is the retention of a versioned projection's receipts. After a receipt expires, a duplicate is still
@@ -155,7 +155,8 @@ func (s *Service) awaitContainers(ctx context.Context) error {
 		for _, p := range s.cfg.Projections {
 			err := s.stores[p.Container].CheckContainer(ctx, s.deps.Log)
 			if p.CreateContainer && errors.Is(err, cosmos.ErrNoContainer) {
-				err = s.stores[p.Container].Create(ctx, outgoing.IndexedPath) // always index the outbox, in case the projection sends later
+				// Index the outbox entries even if the projection sends no messages, because a later version of it may.
+				err = s.stores[p.Container].Create(ctx, outgoing.IndexedPath)
 			}
 			errs = append(errs, err)
 		}
