@@ -81,8 +81,8 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 	switch {
 	case err != nil, l.alias:
 	case unhandled > 0:
-		l.app.printNext([]string{fmt.Sprintf("%d had no handler; to run those of a type, once the workers handle it: %s", unhandled,
-			commandLine("dead-letters replay", nil, l.flags(), "--type TYPE --failure "+message.UnknownTaskType, "--verdict "+deadletter.Inert, reasonFlag))})
+		l.app.printNext([]string{fmt.Sprintf("%d had no handler; to run all such messages, once the workers handle them: %s", unhandled,
+			commandLine("dead-letters replay", nil, l.flags(), "--failure "+message.UnknownTaskType, "--verdict "+deadletter.Inert, reasonFlag))})
 	case read == 0 && l.filter.Key != "":
 		l.app.printNext([]string{"a message that no worker could read may have no key; to list those: " +
 			commandLine("dead-letters list", nil, l.flags(), "--failure "+message.InvalidMessage)})
@@ -130,9 +130,8 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
 	}
 	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
-		// --key may match both a failed task and a message with another payload for that task. Reject that case, as for
-		// a key argument, because it is unclear which of the two --new-key should run.
-		if f := b.filter; o.NewKey && !b.alias && len(a.IDs) == 0 && f.Key != "" && cmp.Or(f.Verdict, f.Reason, f.Cause) == "" {
+		// --key may match dead letters with different payloads. It is then unclear which one --new-key should run.
+		if o.NewKey && !b.alias && len(a.IDs) == 0 && b.filter.Key != "" {
 			if err := op.CheckOnePayload(c.Context(), a.Selection); err != nil {
 				return deadletter.Progress{}, err
 			}

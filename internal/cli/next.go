@@ -24,7 +24,7 @@ import (
 type namedTask struct {
 	api.Situation
 	name, sourceFlags string
-	sequence          string // if set, commands select the dead letter with this ID instead of using the name
+	letters           []string // the IDs of the task's dead letters; set only if a message with another payload has the same key
 }
 
 // reasonFlag ends a suggested command. The operator replaces TEXT.
@@ -32,8 +32,10 @@ const reasonFlag = "--reason TEXT"
 
 // command returns the taskctl command line that applies a subcommand to the task.
 func (t namedTask) command(subcommand string, flags ...string) string {
-	if t.sequence != "" {
-		return commandLine(subcommand, nil, append([]string{"--sequence " + t.sequence, t.sourceFlags}, flags...)...)
+	// A discard and a replay with only --new-key reject a key that has dead letters with different payloads.
+	needsID := subcommand == "dead-letters discard" || slices.Contains(flags, "--new-key") && !slices.Contains(flags, "--assert-not-applied")
+	if needsID && len(t.letters) > 0 {
+		return t.commandByID(t.letters, subcommand, flags...)
 	}
 	return commandLine(subcommand, []string{t.name}, append([]string{t.sourceFlags}, flags...)...)
 }
@@ -113,11 +115,7 @@ func (t namedTask) next() (lines []string) {
 	case api.NextCheck:
 		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
 		offer(o.Resolve, "if it is there"+like, "resolve", resolve...)
-		run := "--run " + strconv.Itoa(t.Run)
-		if t.sequence != "" { // a dead letter's ID already selects one run
-			run = ""
-		}
-		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], run)
+		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], "--run "+strconv.Itoa(t.Run))
 		offer(!o.Assert && o.CannotSend == nil, "if it is not, the task cannot run again", "dead-letters discard")
 	case api.NextDiscard:
 		offer(true, "its work is done", "dead-letters discard")

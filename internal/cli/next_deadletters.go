@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -29,7 +31,7 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	if c.Status != claim.StatusFailed || op.Source.Entity() == "" || wrongBus || a.Output == command.JSON {
 		return t.next()
 	}
-	unchecked := append(t.next(), "its dead letters could not be read; to check for a corrected message: "+listByKey(t.Key, s.flags))
+	unchecked := slices.Insert(t.next(), 0, "its dead letters could not be read; first check them for a corrected message: "+listByKey(t.Key, s.flags))
 	db, err := a.OpenStore()
 	if err != nil {
 		return unchecked
@@ -49,60 +51,79 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	// dead-lettered.
 	held := adviceIfHeld(ctx, db, op.Source, c)
 	found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{Reason: message.IdempotencyKeyReused})
-	if err == nil && (found.count > 0 || held != "") {
+	if err == nil && (len(found.conflicts) > 0 || held != "") {
 		found, err = deadLettersOf(ctx, op, c.ID, deadletter.Filter{})
 	}
 	switch {
 	case err != nil:
 		return unchecked
-	case found.count == found.conflicts && held != "" && !c.Discarded():
+	case held != "" && len(found.own) == 0 && !c.Discarded():
 		return []string{held}
-	case found.conflicts == 0:
-		return t.next()
-	case found.lastFailure == "":
-		return found.nextOfConflict(t)
+	case held != "":
+		return slices.Insert(found.next(t), 0, replayMayBeHeld)
 	}
-	t.sequence = found.lastFailure
-	return append(append(found.nextOfConflict(t), "the rest applies to the payload that failed, in dead letter "+t.sequence), t.next()...)
+	return found.next(t)
 }
+
+// replayMayBeHeld is needed because a task can have several dead letters. After one is replayed, the others remain,
+// and the claim stays FAILED until a worker starts the replay.
+const replayMayBeHeld = "a pause or outage holds back this type, so an earlier replay or correction may still be queued: if so, do nothing more until the type runs again"
 
 // claimLetters summarises the dead letters of one claim.
 type claimLetters struct {
-	count       int
-	lastFailure string             // the ID of the failed task's own dead letter, preferably of its last run; empty if there is none
-	conflicts   int                // how many of the dead letters have the task's key, but another payload
-	newest      deadletter.Message // the conflicting message that was sent last
+	own       []string           // the IDs of the failed task's dead letters
+	lastRun   []string           // the IDs in own that belong to the task's last run
+	conflicts []string           // the IDs of the messages that have the task's key, but another payload
+	newest    deadletter.Message // the message in conflicts that was sent last
 }
 
 func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string, filter deadletter.Filter) (found claimLetters, err error) {
 	err = op.Each(ctx, standalone.Selection{IDs: []string{claimID}, Filter: filter}, func(m deadletter.Message) error {
-		found.count++
-		switch {
-		case m.Reason == message.IdempotencyKeyReused:
-			found.conflicts++
+		if m.Reason == message.IdempotencyKeyReused {
+			found.conflicts = append(found.conflicts, m.ID)
 			if !m.OriginalEnqueuedAt.Before(found.newest.OriginalEnqueuedAt) {
 				found.newest = m
 			}
-		case !m.NeverRan() && (found.lastFailure == "" || !m.OfAnotherRun()):
-			found.lastFailure = m.ID
+			return nil
+		}
+		found.own = append(found.own, m.ID)
+		if !m.NeverRan() && !m.OfAnotherRun() {
+			found.lastRun = append(found.lastRun, m.ID)
 		}
 		return nil
 	})
 	return found, err
 }
 
-// nextOfConflict returns the advice for a message that has the key of the failed task t, but another payload.
-func (l claimLetters) nextOfConflict(t namedTask) (lines []string) {
-	if l.conflicts > 1 {
-		lines = append(lines, fmt.Sprintf("%d messages conflict with the task, and the newest follows; to see all: %s", l.conflicts, listByKey(t.Key, t.sourceFlags)))
+// next returns the advice for the failed task t, after that for any message with its key and another payload.
+func (l claimLetters) next(t namedTask) (lines []string) {
+	if len(l.conflicts) == 0 {
+		return t.next()
 	}
-	t.sequence = l.newest.ID
-	lines = append(lines, "a message with this key and another payload is dead-lettered; to read it: "+t.command("dead-letters show"))
-	discard := t.command("dead-letters discard", reasonFlag)
-	if err := l.newest.Repairable(); err != nil {
-		return append(lines, fmt.Sprintf("it cannot replace the payload, because %v; when you no longer need it: %s", err, discard))
+	if len(l.conflicts) > 1 {
+		lines = append(lines, fmt.Sprintf("%d messages conflict with the task, and the newest follows; to see all: %s", len(l.conflicts), listByKey(t.Key, t.sourceFlags)))
 	}
-	return append(lines,
-		"if it corrects the task, run it instead: "+t.command("dead-letters replay", "--new-key", reasonFlag),
-		"if it does not: "+discard)
+	newest := []string{l.newest.ID}
+	lines = append(lines, fmt.Sprintf("a message with this key and another payload was sent at %s; read whether it is a correction or outdated: %s",
+		formatTime(l.newest.OriginalEnqueuedAt), t.commandByID(newest, "dead-letters show")))
+	discard := t.commandByID(newest, "dead-letters discard", reasonFlag)
+	if err := cmp.Or(l.newest.Repairable(), t.Offers.CannotSend); err != nil {
+		lines = append(lines, fmt.Sprintf("it cannot replace the payload, because %v; when you no longer need it: %s", err, discard))
+	} else {
+		lines = append(lines, "if it corrects the task, run it instead: "+t.commandByID(newest, "dead-letters replay", "--new-key", reasonFlag))
+		if others := slices.DeleteFunc(slices.Concat(l.own, l.conflicts), func(id string) bool { return id == l.newest.ID }); len(others) > 0 {
+			lines = append(lines, "and then remove the payloads that it replaces: "+t.commandByID(others, "dead-letters discard", reasonFlag))
+		}
+		lines = append(lines, "if it does not correct the task: "+discard)
+	}
+	if len(l.lastRun) == 0 {
+		return lines
+	}
+	t.letters = l.lastRun
+	return slices.Concat(lines, []string{"the rest applies only if you keep the payload that failed"}, t.next())
+}
+
+// commandByID returns the taskctl command line that applies a subcommand to the dead letters with the given IDs.
+func (t namedTask) commandByID(ids []string, subcommand string, flags ...string) string {
+	return commandLine(subcommand, nil, append([]string{"--sequence " + strings.Join(ids, ","), t.sourceFlags}, flags...)...)
 }

@@ -123,7 +123,7 @@ func (a *app) awaitSmoke(ctx context.Context, id string, timeout time.Duration) 
 	defer cancel()
 	explainAt := time.Now().Add(timeout / 20)
 	explain := sync.OnceFunc(func() {
-		fmt.Fprintf(a.Stderr, "waiting up to %v for a worker of the orchestrator to complete %s; to check a worker on an existing queue instead, pass --standalone\n", timeout, id)
+		fmt.Fprintf(a.Stderr, "waiting up to %v for a worker of the orchestrator to complete %s; to check a worker on an existing queue instead, pass --queue\n", timeout, id)
 	})
 	for {
 		e, err := a.read(ctx, id)

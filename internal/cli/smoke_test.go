@@ -45,7 +45,7 @@ func TestSmoke_AgainstServices(t *testing.T) {
 	smoke(command.ExitFailed, "nothing was sent: type customer.create is paused")
 	taskctl(t, nil, "resume", smokeType, "--orchestrator-url="+url)
 	smoke(command.ExitFailed, "check that a worker handles", "--timeout=1ms")
-	smoke(command.ExitFailed, "to check a worker on an existing queue instead, pass --standalone", "--timeout=1ns")
+	smoke(command.ExitFailed, "to check a worker on an existing queue instead, pass --queue", "--timeout=1ns")
 
 	services.StartWorker(f, "worker", func(c *workersvc.Config, d *process.Deps) {
 		c.HandlersFile, d.Getenv = "../../handlers.yaml", process.Environment{"CRM_URL=" + demo, "PRINT_URL=" + demo}.Get
