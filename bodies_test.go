@@ -194,9 +194,9 @@ func TestBodies_ObjectAndItsStringAreOneMessage(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 wrongly applied a message's charset to an AMQP string body, as if it were a data section, and so could
-// garble it. Such a message must still count as a duplicate of the claim that 0.2.0 created for it. The test creates
-// that claim by first sending the same bytes as a data section.
+// A message's charset applies only to a data section. Release 0.2.0 also applied it to an AMQP string body, and so
+// could create a claim for garbled text. The same message must still count as a duplicate of that claim. The test
+// creates such a claim by first sending the same bytes as a data section.
 func TestBodies_MisreadStringStaysADuplicate(t *testing.T) {
 	const text = `{"city":"Zürich"}`
 	for _, key := range []string{".body.city", ".properties.id"} {
@@ -216,9 +216,9 @@ func TestBodies_ProjectionAppliesEveryFormOnce(t *testing.T) {
 		}, func(n int, _ parcel) (int, error) { return n + 1, nil })
 	}, func(t *testing.T, p *parcels) {
 		p.send(bodiesOf("Zürich")...)
-		// p.send declares the wrong charset, which garbles the key of the first body, an AMQP data section. The second
-		// body is an AMQP string, which is read correctly. But its former key, from release 0.2.0, is garbled in the
-		// same way, so the second message must count as a duplicate.
+		// p.send declares the wrong charset, so the first body, a data section, gets the garbled key "MalmÃ¶". The
+		// second body, an AMQP string, gets the correct key. It must still count as a duplicate, because its former key
+		// (the one that release 0.2.0 derives) is also "MalmÃ¶".
 		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`})
 		p.want(t, 0)
 		if n, _, err := counts.Get(t.Context(), "all"); n != 2 || err != nil {

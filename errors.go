@@ -80,7 +80,7 @@ func ClassOf(err error) Class {
 // [PostJSON] for a failed call. Find it with [errors.As].
 type CallError struct {
 	err     error
-	text    string // replaces the text of err
+	text    string // if set, Error returns this instead of the text of err
 	outcome handler.Outcome
 	body    string
 }

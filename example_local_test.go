@@ -59,7 +59,8 @@ func startLocal(cfg oneeffect.Config, downstream http.Handler, register func(*on
 	worker := oneeffect.NewWorker(cfg)
 	register(worker)
 	f.Go(func(ctx context.Context) error {
-		return worker.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) { // Config has no field for this transport
+		// oneeffect.Config cannot set the transport for the Service Bus management API, so use an internal override.
+		return worker.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
 			c.ChangeDeps = func(d *process.Deps) { d.Management = deps.Management }
 		}))
 	})

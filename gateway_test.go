@@ -65,7 +65,8 @@ var (
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// gatewayOrder is a task's payload. Each order has its own random source, which chooses the faults of its requests.
+// gatewayOrder is a task's payload. If Faults is set, the gateway injects random faults into the order's requests. N is
+// the order's number, and is part of the seed for those faults.
 type gatewayOrder struct {
 	N       int
 	Refused string // the step that the downstream rejects, if any
@@ -80,7 +81,7 @@ type gatewayVendor struct {
 
 	mu      sync.Mutex
 	random  map[int]*rand.Rand
-	effects map[string]int // by order and step
+	effects map[string]int // how often a step was applied, by order number and step name
 	log     map[int][]string
 }
 
@@ -151,8 +152,8 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
 	rejected := pick(r, []string{"rejected", "rejected", "retry"})
-	// Use response.retry only in a step that also declares response.throttled. Without response.throttled, a response
-	// that reports an exceeded quota looks like a rejection.
+	// The condition that matches a refusal is declared as either response.rejected or response.retry. Allow retry only
+	// together with response.throttled, because the condition would otherwise also catch "quota exceeded".
 	if !throttled {
 		rejected = "rejected"
 	}
@@ -179,8 +180,8 @@ var gatewaySeeds = flag.Int("gateway-seeds", 4, "random handlers in TestGateway_
 const enoughGatewaySeeds = 32
 
 // Random YAML handlers call a downstream through a faulty gateway. The effect that a task reports must never contradict
-// what the downstream has applied. For that, a condition that tests only the body must not be trusted on a response
-// that the gateway may have written (yamlhandler/D7).
+// what the downstream has applied. So if a response may be the gateway's own, the worker must not classify it by a YAML
+// condition that tests only the body (yamlhandler/D7).
 func TestGateway_NoVerdictContradictsTheLedger(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(*gatewaySeeds) {
@@ -200,8 +201,8 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	v := &gatewayVendor{dialect: dialects[seed%uint64(len(dialects))], seed: seed, random: map[int]*rand.Rand{}, effects: map[string]int{}, log: map[int][]string{}}
 	v.polls = seed%uint64(len(dialects)) == 0 && r.IntN(2) == 0
-	// A handler that polls always declares response.throttled. Without it, a poll that exceeds the quota would look
-	// like a failure.
+	// A handler that polls always declares response.throttled. Otherwise a poll that gets the downstream's "quota
+	// exceeded" response would look like a failure.
 	throttled := v.polls || r.IntN(2) == 0
 	steps, file := []string{"charge"}, "[{type: t, "+v.call(r, "charge", throttled)+"}]"
 	if seed%3 == 0 {
@@ -212,7 +213,8 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	oneeffecttest.Run(t, options, func(t *testing.T, sys *oneeffecttest.System) {
 		for n := range orders {
 			order := gatewayOrder{N: n, Faults: n >= 2}
-			// Refuse no order if the handler has a "retry:" condition, because it would retry the refusal for a day.
+			// The downstream refuses every second order. Skip that for a handler with a "retry:" condition, which would
+			// retry the refused step for a day.
 			if n%2 == 1 && !strings.Contains(file, "retry:") {
 				order.Refused = steps[len(steps)-1]
 			}

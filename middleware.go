@@ -11,11 +11,11 @@ import (
 )
 
 // Middleware runs around a call, for example to measure it or to add a value to its context.
-// It must have no effect of its own. The call's timeout includes it.
+// It must have no side effect of its own. Its running time counts towards the call's timeout.
 //
 // next runs the call, and returns nil or a [*CallError]; it also reports a panic that way.
 // It runs at most once, and not after the middleware has returned. The call is cancelled
-// with the worker's context, even if the context passed to next is not derived from that.
+// when ctx is, even if the middleware passes an unrelated context to next.
 //
 // Once next has been called, the worker waits for it and records its outcome, even if the
 // middleware then outlasts the timeout. It ignores the middleware's result, and only logs its panic.

@@ -86,7 +86,8 @@ func returning(err error) func(context.Context, next) error {
 
 func TestUse_FailureIsNotBlamedOnTheCall(t *testing.T) {
 	const call, lookup = oneeffect.KindCall, oneeffect.KindLookup
-	const pastCleanup = 45 * time.Second // exceeds the timeout plus the wait for a cancelled handler
+	// pastCleanup is longer than the call's timeout plus the time that the worker then waits for the handler to return.
+	const pastCleanup = 45 * time.Second
 	use := func(m ...oneeffect.Middleware) []oneeffect.Middleware { return m }
 	once := []oneeffect.Option{oneeffect.WithAttempts(1)}
 	fails, postpones := returning(errors.New("no quota")), returning(oneeffect.RetryAfter(time.Second, nil))

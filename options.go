@@ -41,7 +41,7 @@ type options struct {
 	timeout time.Duration
 	digest  string
 	health  func(context.Context) error
-	lookup  any // a lookupFunc, whose type arguments only the step knows
+	lookup  any // a lookupFunc[P, R]; stored as any, because options has no type parameters
 	err     error
 }
 

@@ -356,8 +356,9 @@ func TestInPlace_FleetRateHoldsDuringRestarts(t *testing.T) {
 	})
 }
 
-// The messages of a paused type keep their delivery count when the worker replaces its idle link or stops. Without a
-// retry queue, it gives them back by an AMQP release, which raises the count only if it fails (servicebus/S15).
+// The messages of a paused type keep their delivery count when the worker replaces its idle link or stops. A worker
+// without a retry queue returns those messages to Service Bus with the AMQP outcome "released". That raises the
+// delivery count only if the release fails (servicebus/S15).
 func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true

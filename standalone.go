@@ -16,11 +16,11 @@ const (
 	FormatNServiceBus = "nservicebus"
 )
 
-// Message is a message of an existing queue, for [Config.KeyFunc] and [Task.Message]. It is the
-// same on every retry and replay. Do not modify it. A decimal property is a [fmt.Stringer],
-// such as 129.50.
+// Message is a message of an existing queue, for [Config.KeyFunc] and [Task.Message]. It is the same on every retry and
+// replay. Do not modify it. An AMQP decimal in Properties is a [fmt.Stringer] that returns its exact text, such as
+// "129.50".
 type Message struct {
-	Body          []byte         // without compression or a DataContract wrapper, except in FormatRaw
+	Body          []byte         // decompressed and without any DataContract wrapper; FormatRaw leaves it as sent
 	Payload       []byte         // the JSON that the format extracted from the message
 	Properties    map[string]any // application properties, without trace context
 	MessageID     string         // as the producer sent it

@@ -140,8 +140,9 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) {
 	}
 }
 
-// The claim stores a poll URL without its secret, together with a digest. The worker puts the secret back, and uses the
-// digest to check that it has restored the original URL. Only then can a poll's error status fail the operation.
+// A poll's error status fails the operation only if the worker is sure that it has polled the right URL. The claim
+// stores that URL without its secret, and a digest of the whole URL. The worker puts the secret back and compares the
+// digests. Here they match, so the 400 fails the task.
 func TestURLSecret_OperationFailsAtItsRestoredURL(t *testing.T) {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", r.URL.Path)

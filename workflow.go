@@ -132,10 +132,10 @@ func (wf *Workflow[P]) Continue(payload P) error {
 	return wf.ask(handler.Request{Kind: handler.AskContinue, Step: handler.Step{Name: "Continue"}, Payload: encoded}).Err
 }
 
-// Patched lets you change a workflow function while tasks are running. Put the new code in the branch
-// where Patched is true, and keep the old code in the other. Patched is false for a task that passed this
-// point before the call of Patched was added, or that a worker with the old code has since taken past it.
-// Once no such task is running, remove the old branch. Remove the call of Patched in a later release.
+// Patched lets you change a workflow function while tasks are running. Put the new code in the branch where Patched is
+// true, and keep the old code in the other. Patched is false for a task that has passed this point on a worker with the
+// old code, whether before or after the new code was deployed. Once no such task is running, remove the old branch.
+// Remove the call of Patched in a later release.
 func (wf *Workflow[P]) Patched(name string) bool {
 	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
 }
@@ -178,8 +178,8 @@ func workflowStep[P, R any](wf *Workflow[P], name string, idempotency Idempotenc
 	return step
 }
 
-// withoutRepetition keeps a step's journal entry small. It drops the result's reference, which the workflow function
-// never reads, and also the value unless needsValue is set.
+// withoutRepetition wraps f to keep a step's journal entry small. It clears Result.Ref, which the workflow function
+// never reads. It also clears Result.Value, unless needsValue is set.
 func withoutRepetition(f handler.Func, needsValue bool) handler.Func {
 	return func(ctx context.Context, c handler.Call) handler.Outcome {
 		o := f(ctx, c)

@@ -9,7 +9,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// A signal that is stored while the write that ends a round is in flight reaches the next round (claim/C28).
+// A signal arrives while the worker is writing the end of a round. It must reach the next round (claim/C28).
 func TestContinue_KeepsASignalThatArrivesDuringItsWrite(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.deploy("", "")

@@ -35,8 +35,8 @@ type Options struct {
 	Token func(context.Context) (string, error)
 	// Header is sent with every request, for example to set User-Agent.
 	Header http.Header
-	// Timeout limits each try of a request. The default is three minutes. [Client.Wait]
-	// needs more than 30 seconds, and a bulk action may take two minutes.
+	// Timeout limits each try of a request. The default is three minutes. Set it above 30 seconds for [Client.Wait],
+	// whose requests are long polls of that length. A bulk action may take two minutes.
 	Timeout time.Duration
 	// Retry replaces the default retry policy for all requests, including operator actions.
 	// It is called after each try that fails with [ErrUnavailable].

@@ -30,8 +30,9 @@ func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt
 	return c.signal(ctx, id, s, false)
 }
 
-// SignalChecked is like [Client.Signal], but rejects a non-empty object that sets none of the fields
-// that the waiting workflow expects. Signal accepts such a Value with a warning in the receipt.
+// SignalChecked is like [Client.Signal], but also checks s.Value. It returns an error if the value is a non-empty JSON
+// object that has none of the fields that the waiting workflow expects. Signal accepts such a value, and puts a warning
+// in the receipt.
 func (c *Client) SignalChecked(ctx context.Context, id string, s Signal) (SignalReceipt, error) {
 	return c.signal(ctx, id, s, true)
 }

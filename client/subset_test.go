@@ -16,8 +16,8 @@ func TestResponses_HaveOnlyFieldsOfTheAPI(t *testing.T) {
 	wantSubset(t, "Page", reflect.TypeFor[client.Page](), reflect.TypeFor[api.ListPage]())
 }
 
-// neverSet lists the fields that the API never sends in an Execution. Execution has them only because its types are
-// reused: Summary in other responses, and Cause in the field Waiting.
+// neverSet lists the fields of client.Execution that the API never sends. They come from shared types: other responses
+// use the reason and etag of Summary, and Execution.Waiting uses the field "until" of Cause.
 var neverSet = map[string]bool{"Execution.reason": true, "Execution.etag": true, "Execution.failure.until": true}
 
 func wantSubset(t *testing.T, path string, part, whole reflect.Type) {

@@ -99,7 +99,7 @@ type billedApp struct {
 type billedDeployment struct {
 	apps          []billedApp
 	task          string   // the name under which test/bench/bill reports the cost of this deployment's task
-	taskTelemetry string   // the deployment's name in the rows of ingestion.json
+	taskTelemetry string   // the deployment's name in infra/check/testdata/ingestion.json
 	containers    []string // the Cosmos DB containers that store a task
 	requests      float64
 	// entities is the number of Service Bus entities that have an alert for dead letters. sources is the number that

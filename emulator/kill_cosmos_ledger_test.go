@@ -278,8 +278,8 @@ func (b *book) auditExtras(ctx context.Context, client *azcosmos.Client) {
 		if !there[id] && is[0] == yes && is[1] == no || there[id] && is[1] == yes {
 			b.t.Errorf("container %s is there: %t; it was made: %d, and dropped: %d", id, there[id], is[0], is[1])
 		}
-		// The pair is {created, deleted}. From now on, a missing container counts as deleted, even if it was never
-		// created.
+		// Record what was found, as {created, deleted}, so that the next audit expects the same. A missing container is
+		// recorded as deleted, even if it was never created.
 		b.extras[id] = [2]known{yes, yes}
 		if there[id] {
 			b.extras[id] = [2]known{yes, no}

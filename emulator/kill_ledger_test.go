@@ -131,7 +131,8 @@ func (l *ledger) received(r *azservicebus.ReceivedMessage) *fate {
 		l.t.Errorf("received %s, which is settled: %+v", m.id, *m)
 	case m.held != nil:
 		l.t.Errorf("received %s, which is locked until %v", m.id, m.held.LockedUntil)
-	case m.failing && r.DeliveryCount == m.count+2: // redelivered before the abandon was acknowledged
+	// The message was redelivered before its abandon was acknowledged, so m.count does not include that abandon yet.
+	case m.failing && r.DeliveryCount == m.count+2:
 	case r.DeliveryCount <= m.count || r.DeliveryCount > m.count+1 && !l.late():
 		l.t.Errorf("received %s as delivery %d, want %d", m.id, r.DeliveryCount, m.count+1)
 	}
@@ -279,7 +280,8 @@ func (l *ledger) auditOne(m *fate, found []place) {
 		if m.sent == yes && m.gone == no {
 			fail("is lost")
 		}
-		m.sent, m.gone, m.held = yes, yes, nil // the message must stay absent, so count it as completed even if its send failed
+		// Record the message as completed, even if its send failed. A later audit then fails if the message appears.
+		m.sent, m.gone, m.held = yes, yes, nil
 		return
 	}
 	p := found[0]

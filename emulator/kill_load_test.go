@@ -207,7 +207,8 @@ func settle(ctx context.Context, r *azservicebus.Receiver, l *ledger, m *fate, r
 		l.answered(attempt)
 		err = r.DeadLetterMessage(ctx, received, nil)
 	default:
-		attempt = func() { m.deferred, m.failing = unknown, true } // deferring increments the delivery count
+		// Like an abandon, a deferral increments the delivery count. m.failing means that this may have happened.
+		attempt = func() { m.deferred, m.failing = unknown, true }
 		done = func() { m.deferred, m.failing, m.count = yes, false, max(m.count, received.DeliveryCount) }
 		l.answered(attempt)
 		err = r.DeferMessage(ctx, received, nil)

@@ -25,7 +25,7 @@ type settings struct {
 	credits  int    // Service Bus throttling credits per second
 	sasKey   string
 	pace     time.Duration
-	compute  string // listen address of the second Cosmos DB gateway, "" if disabled
+	compute  string // listen address of the Cosmos DB gateway that accepts any item ID in a path, "" if disabled
 	account  cosmos.Options
 	caFile   string // output path of the CA certificate, "" if disabled
 	tlsHosts list   // host names for the TLS certificate, in addition to the listen addresses

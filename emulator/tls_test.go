@@ -92,8 +92,8 @@ func sendAndReceive(t *testing.T, c *azservicebus.Client) {
 
 const sharedAccess = ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE"
 
-// webSocketDialer opens WebSockets as the SDK's documentation shows. It checks that the SDK asks for the listener's
-// address, to which the SDK adds no port of its own. It then dials the given path at that address.
+// webSocketDialer opens WebSockets as the SDK's documentation shows. The dialer fails unless the SDK requests exactly
+// the given address, without appending a port. It then dials the given path at that address.
 func webSocketDialer(client *http.Client, address, path string) func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 	return func(ctx context.Context, args azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 		if want := "wss://" + address + webSocketPath; args.Host != want {
@@ -132,7 +132,8 @@ func TestServiceBus_SDKConnectsOverEveryTransport(t *testing.T) {
 			return azservicebus.NewClientFromConnectionString(sas, &azservicebus.ClientOptions{NewWebSocketConn: webSocketDialer(s.https, address, "/$ServiceBus/WebSocket")})
 		},
 		"AMQP over TLS, with a managed identity": func() (*azservicebus.Client, error) {
-			options := &azidentity.ManagedIdentityCredentialOptions{ID: azidentity.ClientID(rand.Text())} // azidentity caches tokens by ID
+			// A random client ID avoids azidentity's token cache.
+			options := &azidentity.ManagedIdentityCredentialOptions{ID: azidentity.ClientID(rand.Text())}
 			options.Transport = s.client
 			credential, err := azidentity.NewManagedIdentityCredential(options)
 			if err != nil {
@@ -200,8 +201,8 @@ func TestCosmos_SDKConnectsOverHTTPAndHTTPS(t *testing.T) {
 		if _, err := container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("1"), []byte(`{"id":"1"}`), nil); err != nil {
 			t.Fatal(err)
 		}
-		// A fault rule with the action "drop" closes the connection, with or without TLS. The SDK would retry after a
-		// connection reset, but here it returns io.EOF and cannot know whether the write was applied.
+		// A "drop" fault rule must close the connection normally, with or without TLS, because the SDK would retry
+		// after a reset. The SDK then returns io.EOF, and cannot know whether the write was applied.
 		s.want(201, "POST", "control", "/control/rules", `{"name":"cut-`+name+`","when":"after","do":"drop","match":{"service":"cosmos","operation":"create","key":"2"}}`)
 		if _, err := container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("2"), []byte(`{"id":"2"}`), nil); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: a dropped answer is seen as %v", name, err)
@@ -302,7 +303,8 @@ func TestListeners_ServeHTTPAndHTTPS(t *testing.T) {
 func TestServiceBus_QueueNamedHealthIsNotHealthCheck(t *testing.T) {
 	s := startSecured(t)
 	status, text, err := s.do(t.Context(), http.MethodGet, "amqp", "/health?api-version=2024-05", "")
-	if err != nil || status != http.StatusUnauthorized || strings.Contains(text, "healthy") { // no token was sent
+	// This is a management request for a queue named "health". It has no token, so it must get 401.
+	if err != nil || status != http.StatusUnauthorized || strings.Contains(text, "healthy") {
 		t.Errorf("%d %s, %v", status, text, err)
 	}
 	s.end()
@@ -320,7 +322,8 @@ func TestShutdown_WithOpenConnectionsOfEveryTransport(t *testing.T) {
 		defer c.Close()
 		connections = append(connections, c)
 	}
-	for i, first := range []string{"AMQP\x03\x01\x00\x00", "\x16\x03\x01", "GET /hea"} { // the fourth connection only completes a TLS handshake
+	// Three connections send only the first bytes of AMQP, TLS and HTTP. The fourth completes a TLS handshake.
+	for i, first := range []string{"AMQP\x03\x01\x00\x00", "\x16\x03\x01", "GET /hea"} {
 		if _, err := io.WriteString(connections[i], first); err != nil {
 			t.Fatal(err)
 		}

@@ -138,10 +138,11 @@ func (v *victim) await(ctx context.Context, like func(control.Event) bool) error
 
 // survivor generates load, records the responses, and checks them against the emulator's state after a restart.
 type survivor interface {
-	in(t *testing.T) // sets the test that receives failures
+	in(t *testing.T) // makes the other methods report their failures to t
 	load(v *victim, round int) (all []func(context.Context) error, end func())
 	audit(v *victim)
-	counts() map[string]int // how often the load exercised each case; after 10 or more kills, none may be 0
+	// counts returns how often the load exercised each case. A test with 10 or more kills fails if any count is 0.
+	counts() map[string]int
 }
 
 // survive repeatedly puts load on the emulator, kills it at a random event, restarts it with the same data

@@ -128,8 +128,8 @@ func (m *monitor) next() (firing []string) {
 	return firing
 }
 
-// await waits until the alert is firing or, if the bool argument is false, resolved. It fails the test if that takes
-// longer than the limit.
+// await waits until the alert is firing (fires=true) or resolved (fires=false). It fails the test if that takes longer
+// than the limit.
 func (m *monitor) await(alert string, fires bool, limit time.Duration) {
 	m.t.Helper()
 	for start := time.Now(); slices.Contains(m.next(), alert) != fires; {

@@ -25,8 +25,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// slots is how many tasks the worker runs at once. One test has them all taken over, and the alert "fenced claims"
-// fires only after more than ten writes by workers that have lost their lease.
+// slots is how many tasks the worker runs at once. One test makes the worker lose all its leases, to trigger the alert
+// "fenced claims". That alert needs more than ten rejected writes.
 const slots = 11
 
 // reminderSleep is how long a workflow of the type remind sleeps.
@@ -120,7 +120,8 @@ func (s *site) leaveTaskInOutbox() {
 
 // commitToOutbox starts package outbox with the client "shop", and commits a message.
 func (s *site) commitToOutbox() {
-	container, err := s.CosmosSDK("shop").NewContainer("oneeffect", "inventory") // no other outbox relay reads this container
+	// Use a container that no other outbox relay reads, so that only this outbox can send the message.
+	container, err := s.CosmosSDK("shop").NewContainer("oneeffect", "inventory")
 	s.Must(err)
 	metrics, _ := s.provider("shop", "shop")
 	box := outbox.New(container, s.ServiceBusSDK("shop"), outbox.Options{MeterProvider: metrics, Logger: s.Log.Logger(0)})
@@ -178,7 +179,7 @@ func (s *site) everyMinute(action func()) {
 	})
 }
 
-// takeRetry removes the worker's one scheduled retry, as if another replica had completed it.
+// takeRetry cancels the queue's only scheduled retry message, as if another worker had received and completed it.
 func (s *site) takeRetry() {
 	bus := s.ServiceBusSDK("explorer")
 	receiver, err := bus.NewReceiverForQueue("orders", nil)

@@ -20,7 +20,7 @@ const module = "oneeffect/"
 // source is what the checks need to know about one Go file.
 type source struct {
 	path       string    // slash-separated, from the root of the module
-	syntax     *ast.File // complete for commands; otherwise only the imports
+	syntax     *ast.File // the whole file if it belongs to a command; otherwise only its imports
 	imports    []string
 	clientUses []string // its uses of the client side of net/http
 }

@@ -18,7 +18,7 @@ import (
 // A layer is a group of packages with the same import rules.
 type layer struct {
 	allowed   []string // the layers and packages of this module that the layer may import
-	forbidden []string // packages of the standard library
+	forbidden []string // the packages of the standard library that the layer must not import
 	rule      string   // the explanation that the test prints for a violation
 }
 

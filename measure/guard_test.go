@@ -104,7 +104,8 @@ func TestGuard_RejectsInvalidBaselineFile(t *testing.T) {
 	}
 }
 
-// The confidence interval of n samples must exclude as many values at each end as tables of the sign test specify.
+// The confidence interval of the median leaves out the smallest and largest samples. The map gives, for n samples, how
+// many to leave out at each end. Its values are those of statistical tables for the sign test.
 func TestInterval_MatchesSignTest(t *testing.T) {
 	for n, out := range map[int]int{1: 0, 2: 0, 5: 0, 6: 0, 8: 0, 9: 1, 11: 1, 12: 2, 15: 3, 20: 5, 25: 7} {
 		samples := make([]float64, n)

@@ -35,7 +35,7 @@ func stopped(t *testing.T, s *Server) bool {
 	return strings.Contains(string(stat), ") T ")
 }
 
-// Each job finishes once its server has responded while the other job's server is paused.
+// Each job polls its own server until it sees the other job's server paused. Without pauses, the test would time out.
 func TestInterleave_PausesOtherJobs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -39,7 +39,8 @@ func Launch(ctx context.Context, env []string, program string, args ...string) (
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Cancel = func() error {
-		_ = cmd.Process.Signal(syscall.SIGCONT) // resume it if paused; if it has exited, SIGTERM reports that
+		// Resume the process in case it is paused. If it has already exited, the next Signal call returns that error.
+		_ = cmd.Process.Signal(syscall.SIGCONT)
 		return cmd.Process.Signal(syscall.SIGTERM)
 	}
 	cmd.WaitDelay = patience

@@ -135,7 +135,7 @@ func (t *Table) print(out io.Writer, before, after string) error {
 	return err
 }
 
-// number formats v with at least three significant digits, and with commas between thousands.
+// number formats v with commas between thousands. The smaller v is, the more decimals it gets, up to two.
 func number(v float64) string {
 	switch {
 	case v != 0 && math.Abs(v) < 10:

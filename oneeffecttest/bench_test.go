@@ -8,8 +8,8 @@ import (
 
 func TestCrashTest_PassesOneCall(t *testing.T) { CrashTest(t, oneCall(idempotent, post, false)) }
 
-// BenchmarkCrashTest measures the whole crash test of a one-call handler. It starts a
-// process for each run, because virtual time needs a *testing.T.
+// BenchmarkCrashTest measures the whole crash test of a one-call handler. Virtual time needs a *testing.T, which a
+// benchmark lacks, so each iteration runs the test above in a child process.
 func BenchmarkCrashTest(b *testing.B) {
 	for b.Loop() {
 		if out, err := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestCrashTest_PassesOneCall$").CombinedOutput(); err != nil {

@@ -210,8 +210,8 @@ func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observat
 	return o, false
 }
 
-// repeatsGet409 reports whether the downstream itself responds 409 when the request that fault f hits is
-// repeated. A 409 then means that the effect exists, so the handler may treat it as a success.
+// repeatsGet409 reports whether the downstream responds 409 to a repeated request. It tests that with the request that
+// fault f targets. For such a downstream, 409 means that the effect exists, so a handler may treat it as a success.
 func (c crashTest) repeatsGet409(t *testing.T, f fault, clean *observation) bool {
 	t.Helper()
 	return slices.ContainsFunc(c.withLostResponse(t, f, clean).calls, func(c Call) bool { return c.Status == http.StatusConflict })

@@ -77,13 +77,12 @@ func (o *observation) intervention() *finding {
 	return nil
 }
 
-// misjudged reports whether the handler is to blame for having returned "not applied". The worker's HTTP client has
-// changed that outcome to unknown, because it saw a request that may have had an effect. The handler is not to blame if
-// its last response did mean "not applied". For example, an SDK retries a request that timed out, and the handler sees
-// only the retry's 400.
+// misjudged is called when the worker's HTTP client has changed a handler's "not applied" to unknown, because a request
+// may have had an effect. It reports whether the handler could have known better. It could not if the last response did
+// mean "not applied". For example, an SDK retries a request that timed out, and the handler sees only the retry's 400.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
-	// Requesting a retry can be a mistake only in an at-most-once step, because an idempotent call is retried anyway.
+	// "Not applied, please retry" is harmless in an idempotent step, which is retried after an unknown outcome too.
 	if e.outcome.Retry != handler.Final {
 		return !e.step.Idempotent && unanswered && e.outcome.After > 0
 	}

@@ -40,7 +40,7 @@ func TestWorker_BacksOffAfterAnInternalErrorOfJQ(t *testing.T) {
 						s.Send(Message{Body: `{}`})
 					}
 					time.Sleep(10 * time.Minute)
-					// Waits that double from two seconds fill that time with about nine attempts.
+					// The retry delay starts at two seconds and doubles, so about nine attempts fit into ten minutes.
 					if n := logged.Load(); n < 7 || n > 12 {
 						t.Errorf("%d attempts in ten minutes", n)
 					}

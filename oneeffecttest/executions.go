@@ -80,8 +80,8 @@ func (s *System) waitUntil(id string, reached func(claim.Claim) bool) (r Result)
 		stored, err := s.conns.Cosmos.Executions().Load(s.ctx, id)
 		c := findClaim(s.claims(), id)
 		if r = resultOf(c); errors.Is(err, message.ErrNotFound) && c.ID != "" && r.Status != Running {
-			// The task has finished, but its execution has expired, so the result comes from the claim. This happens
-			// if the test has skipped a long sleep of another workflow.
+			// The task has finished, but its execution has expired, so the result comes from the claim. This happens if
+			// the test has advanced the clock a long way to skip another workflow's sleep.
 			return true
 		}
 		s.must(err)

@@ -37,8 +37,8 @@ type FakeAPI struct {
 	byKey   map[string]resource
 }
 
-// readHeader marks a request that FakeAPI must not count as an effect. The HTTP method cannot show that, because a
-// handler may cause its effect with a GET.
+// readHeader marks a request as read-only, so that FakeAPI does not count it as an effect. The HTTP method is not
+// enough, because a handler may cause its effect with a GET.
 const readHeader = "Oneeffecttest-Read"
 
 type resource struct {
@@ -86,7 +86,7 @@ func (f *FakeAPI) key(header http.Header) string {
 	return header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
 }
 
-// forgetsKeyOf reports whether the FakeAPI deduplicates c by its key, but no longer does so once d has passed.
+// forgetsKeyOf reports whether the FakeAPI stores the idempotency key of call c, and that key expires within d.
 func (f *FakeAPI) forgetsKeyOf(c Call, d time.Duration) bool {
 	return f.key(c.Header) != "" && !f.IgnoreKeys && f.KeyWindow > 0 && d >= f.KeyWindow
 }

@@ -142,8 +142,8 @@ func callFaults(clean *observation, r request) []fault {
 		if r.response != "" && r.by.inGo { // only a handler written in Go can mishandle a truncated body
 			cases = append(cases, broken("broken_body", "the response breaks off", breakage{inBody: true}))
 		}
-		// Inject a 409 only if the request has an idempotency key. Without one, a 409 may well mean that the effect
-		// exists.
+		// Inject a 409 only if the request has an idempotency key. Without one, a 409 may mean "already exists", so a
+		// handler may be right to treat it as a success.
 		keyed, idempotent := clean.scenario.keyOf(r.Call) != "", r.by.step.Idempotent
 		if keyed {
 			cases = append(cases, answer(http.StatusConflict, "before"))
@@ -165,8 +165,9 @@ func callFaults(clean *observation, r request) []fault {
 
 func isProducer(client string) bool { return strings.HasPrefix(client, "producer-") }
 
-// operation returns the Match with which a fault rule selects the operation behind an emulator event. ok is true only
-// for the operations that get faults: those with which a worker processes a message, or a producer serves a request.
+// operation returns a Match that selects the operation which caused an emulator event. ok reports whether the crash
+// test injects faults into that operation. It does so only if the operation is part of a worker's handling of a
+// message, or of a producer's handling of a request.
 func operation(e control.Event) (m control.Match, ok bool) {
 	m = control.Match{Service: e.Service, Client: e.Client}
 	switch {
@@ -175,7 +176,8 @@ func operation(e control.Event) (m control.Match, ok bool) {
 		m.Operation = "call"
 	case e.Kind == "request" && !housekeeping(e.Key) && slices.Contains([]string{"create", "read", "replace", "upsert", "patch", "batch"}, e.Operation):
 		m.Operation, m.Entity, m.Key = e.Operation, e.Entity, e.Key
-	case e.Kind == "request" && !housekeeping(e.Key) && e.Operation == "delete": // Match a delete without its key, because an outbox entry has a random id.
+	case e.Kind == "request" && !housekeeping(e.Key) && e.Operation == "delete":
+		// Match a delete without the item's id, because an outbox entry gets a new random id in each test run.
 		m.Operation, m.Entity = e.Operation, e.Entity
 	case (e.Kind == "enqueued" || e.Kind == "scheduled") && !strings.Contains(e.Entity, "/subscriptions/"):
 		m.Operation = "send" // a worker schedules a message by sending it with an enqueue time

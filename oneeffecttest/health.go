@@ -22,9 +22,9 @@ const (
 	maxHealthRequests = 1000
 )
 
-// healthCheckCase returns the subtest that detects a health check with an effect. It looks for a request that resembles
-// one with which a step had its effect. Counting effects would not work, because a fake downstream also counts a
-// harmless POST /ping.
+// healthCheckCase returns the subtest that detects a health check with an effect. The subtest fails if a health check's
+// request resembles a step's request that had an effect. It cannot simply count effects, because a fake downstream
+// counts even a harmless POST /ping as an effect.
 func healthCheckCase(clean *observation) fault {
 	return fault{name: "health_check", judge: judgeNothing, inspect: func(ctx context.Context, scenario Scenario) *finding {
 		for _, c := range healthCheckRequests(ctx, scenario, clean.requests) {
@@ -72,7 +72,8 @@ func healthCheckRequests(ctx context.Context, scenario Scenario, recorded []requ
 				runHealthCheck(ctx, step)
 			}
 		}
-		c.Handlers, c.Projections = nil, nil // so that Run fails before it connects
+		// The worker must not start. Without handlers and projections, Run fails before it connects.
+		c.Handlers, c.Projections = nil, nil
 	}))
 	mu.Lock()
 	defer mu.Unlock()
@@ -94,7 +95,8 @@ func runHealthCheck(ctx context.Context, step handler.Step) {
 	}
 }
 
-// rpcPath matches an endpoint that serves both reads and writes.
+// rpcPath matches an endpoint that serves both reads and writes, such as /graphql. A harmless read looks like a write
+// there, so Call.resembles returns false for such an endpoint.
 var rpcPath = regexp.MustCompile(`(?i)graphql|rpc|^/?$`)
 
 // resembles reports whether c differs from other only in the values of its fields and headers. An additional

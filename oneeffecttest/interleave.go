@@ -19,9 +19,10 @@ import (
 const maxYields = 100_000
 
 // interleavable returns a step's HTTP requests if the test can run another task in the middle of the step, and
-// otherwise nil. The step must make some request before the one that carries its idempotency key. A step that
-// sleeps is excluded, because it might hold a mutex, which would stop virtual time. A workflow's step is excluded
-// too, because its variables belong to one task.
+// otherwise nil. The step must make some request before the one that carries its idempotency key.
+//
+// A step that sleeps is excluded. It might hold a mutex meanwhile, and virtual time stops while the other task waits
+// for that mutex. A workflow's step is excluded too, because its variables belong to one task.
 func (o *observation) interleavable(step *invocation) []request {
 	i := slices.IndexFunc(o.endings, func(e ending) bool { return e.sameStep(step) })
 	if i < 0 || !step.inGo || step.workflow || step.serial || step.input.Key == "" || !o.realTime && o.endings[i].took >= time.Millisecond {
@@ -34,9 +35,10 @@ func (o *observation) interleavable(step *invocation) []request {
 	return sent
 }
 
-// interleavedCase returns the crash test case that detects a handler that stores its idempotency key in a variable
-// that tasks share. During each request that a step makes before it sends its key, the same step runs for another
-// task. Both tasks get the responses that were recorded in clean, the run without faults, so no time passes.
+// interleavedCase returns the crash test case for this mistake: a handler keeps its idempotency key in a variable that
+// tasks share. Until the step sends its key, the test interrupts each of its requests and runs the same step for
+// another task, which would overwrite that variable. Both tasks get recorded responses, so no time passes. The
+// responses come from clean, the run without faults.
 func interleavedCase(clean *observation) fault {
 	return beforeEachStep("two_tasks/interleaved", func(ctx context.Context, s *System, v *invocation) *finding {
 		recorded := clean.interleavable(v)

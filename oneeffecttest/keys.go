@@ -45,7 +45,9 @@ func (s *System) waitForKey(key string, reached func(claim.Claim) bool) Result {
 	var c claim.Claim
 	started := func() bool { return c.ID != "" && !c.AwaitsMessage() }
 	finished := s.await(func() bool {
-		drained := s.drained() // check this first, or a task that runs between the two reads would seem not to exist
+		// Check the queue before the claim. Otherwise a task could start and finish between the two reads, and this
+		// function would see an empty queue but no claim.
+		drained := s.drained()
 		c = s.claimOfKey(key)
 		return started() && (c.Status != claim.StatusInProgress || reached(c)) || !started() && drained
 	})

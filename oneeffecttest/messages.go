@@ -104,9 +104,9 @@ func (s *System) drained() bool {
 	return before == after
 }
 
-// consumed reports whether all queues and subscriptions are empty. It checks them in the order in which messages
-// flow. A worker sends a retry or an event before it settles the original, so no message can slip between two
-// checks.
+// consumed reports whether all queues and subscriptions are empty. It checks them in the order in which messages flow.
+// A worker sends a retry or an event before it settles the original. So work that has left one entity is already in the
+// next, and cannot be missed.
 func (s *System) consumed() bool {
 	s.t.Helper()
 	return !slices.ContainsFunc(s.entities, func(e entity) bool {

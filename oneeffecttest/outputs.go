@@ -90,8 +90,8 @@ func (s *System) countSent() (n int) {
 	return n
 }
 
-// judgeSent checks that the tasks sent as many distinct messages as in clean, the run without faults. It skips
-// projections, which may rightly send other messages when a fault has reordered their events.
+// judgeSent checks that this run sent as many distinct messages as the run without faults (clean). It skips
+// projections, which may rightly send different messages when a fault has reordered their events.
 func (o *observation) judgeSent(clean *observation) *finding {
 	if len(o.states) > 0 || o.sent == clean.sent {
 		return nil

@@ -36,7 +36,7 @@ type ProducerScenario struct {
 	Start func(*azcosmos.DatabaseClient, *azservicebus.Client) (Producer, error)
 	// Containers lists the containers to create for the producer. It maps each name to its partition key path.
 	Containers map[string]string
-	// Queues lists the queues to create for those of the producer's messages that the worker does not receive.
+	// Queues lists further queues to create: those that the producer sends to, but the worker does not read.
 	// When a request to the producer is repeated, the producer must not send a new MessageID to any of these queues.
 	Queues []string
 	// AuditQueues are like Queues, but a repeated request may send a new MessageID to them.
@@ -46,8 +46,8 @@ type ProducerScenario struct {
 	// repeated request may add, such as an audit record. It need not remove timestamps or random ids.
 	Normalize func(container string, document map[string]any)
 
-	// These fields describe the worker that receives the messages, as in [Scenario]. Without a
-	// worker, each MessageID counts as an effect.
+	// These fields describe the worker that receives the messages, as in [Scenario]. If they describe no worker, each
+	// distinct MessageID that the producer sends counts as one effect.
 	Register   func(*oneeffect.Worker)
 	Config     oneeffect.Config
 	Downstream http.Handler
@@ -111,7 +111,7 @@ const (
 // producerFault is one case of a producer's crash test. The zero value injects nothing.
 type producerFault struct {
 	fault
-	crash  bool // the producer crashes when the rule fires, or at the end of the outage
+	crash  bool // the producer crashes when the fault is injected or, if outage is set, when the outage ends
 	outage bool
 }
 
@@ -123,7 +123,7 @@ func producerFaults(events []control.Event) (all []producerFault) {
 		if !ok || e.Client != firstProducer {
 			continue
 		}
-		match.Key = "" // the producer may choose random ids
+		match.Key = "" // match any id, because the producer may choose other ids in each run
 		seen[fmt.Sprint(match)]++
 		cases := []producerFault{
 			{fault: inject("crash_before", crashLabel, "before", "hold", nil), crash: true},
@@ -256,7 +256,8 @@ func (r *producerRun) startInstance() (kill func()) {
 			}
 		}
 		<-ctx.Done()
-		time.Sleep(time.Minute) // keep the clients open, because a send may continue after Producer.Request returns
+		// Wait before the clients are closed, because a send may continue after Producer.Request returns.
+		time.Sleep(time.Minute)
 		return nil
 	})
 	if r.must(err); producer.Request == nil {

@@ -15,7 +15,7 @@ type production struct {
 	stored   int            // writes of the producer's own documents
 	messages int            // distinct MessageIDs that the producer has sent
 	effects  int            // effects on the downstream and on projections; without a worker, equal to messages
-	queued   map[string]int // the number of MessageIDs in each queue that the worker does not receive from
+	queued   map[string]int // distinct MessageIDs by queue, for the queues that are not the worker's source
 	contents contents
 	unsent   bool // an outbox still has entries
 	finished bool
@@ -67,8 +67,8 @@ const (
 	whyNewID    = "a repeat is stored or sent under a new id. Take the document's id from the request, create the document in the batch of the message, " +
 		"and treat a conflict as a success. The worker's key must be the same for every copy of the message."
 	whySplit = "the request makes several writes, and its repeat stops at the first one that exists. Put them in one batch."
-	// onceOnly is the advice for a producer that repeats a write or a message. It fixes both problems, even if the
-	// test has reported only one.
+	// onceOnly is the advice for a producer that repeats a write or a message. Following it prevents both kinds of
+	// repeat, even if the test has found only one.
 	onceOnly = "Put the writes and messages in one batch that also creates a document whose id comes from the request, " +
 		"and treat a conflict on that document, and no other, as a success. "
 	whyRewritten = "a repeat applies a write again, or skips one. " + onceOnly + "If the difference is intended, as with an audit record, set ProducerScenario.Normalize."

@@ -71,8 +71,8 @@ func (p *purity) remember(k derivedKey) {
 	p.keys = append(p.keys, k)
 }
 
-// twice wraps a projection's function so that it runs twice on the same state, as it does after a failed commit. It
-// records a finding if the two results differ.
+// twice wraps a projection's function so that it runs twice on the same state. In production, that happens when a
+// failed commit is retried. twice records a finding if the two results differ.
 func (p *purity) twice(apply receipt.Effect) receipt.Effect {
 	return func(state jsontext.Value) (jsontext.Value, error) {
 		first, err := apply(state)
@@ -92,8 +92,8 @@ func (p *purity) twice(apply receipt.Effect) receipt.Effect {
 	}
 }
 
-// checkPurity checks that each message's key depends only on the message. It derives every key again, as for a
-// message that is resent much later. In virtual time, the caller must have suspended the services.
+// checkPurity checks that each message's key depends only on the message, by deriving every key again. In virtual time,
+// it first sleeps for resendDelay to imitate a late resend, so the caller must have suspended the services.
 func (s *System) checkPurity() *finding {
 	s.purity.mu.Lock()
 	keys, found := slices.Clone(s.purity.keys), s.purity.found

@@ -134,7 +134,7 @@ func (s *System) checkPoll(ctx context.Context, v *invocation, clean *observatio
 			case polls.Add(1) == 1:
 				return errorStatus(status)
 			default:
-				stop() // the step has polled again after the error, which is correct
+				stop() // the step has correctly polled again after the error, so end the dry run
 			}
 			return nil
 		})

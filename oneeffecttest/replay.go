@@ -15,7 +15,9 @@ import (
 // oldest first. It returns what it observes afterwards, or nil if there are no such tasks.
 func (s *System) replayAsAdvised(o, clean *observation) (after *observation) {
 	s.t.Helper()
-	if o.countsReads() { // the test's downstream counts reads as effects, so a replay would seem to repeat them
+	// Do not replay if the test's downstream counts even reads, such as GETs, as effects. A replay that only reads
+	// again would seem to repeat an effect.
+	if o.countsReads() {
 		return nil
 	}
 	for _, c := range o.claims {

@@ -23,7 +23,7 @@ const comparisons = 16
 // request is compared with that of a fresh run, which has seen only the recorded results, as after a crash.
 type shadows struct {
 	steps      *invocations
-	writers    []string // the steps that send a writing request; a dry run stops at that request
+	writers    []string // the steps that send a request meant to have an effect; a dry run stops at that request
 	goroutines sync.WaitGroup
 
 	mu      sync.Mutex
@@ -73,7 +73,8 @@ func (s *shadows) attach(f handler.Workflow) handler.Workflow {
 			if next++; i >= len(requests) || describe(requests[i]) != describe(workflow.Event{Request: r}) {
 				return ask(r)
 			}
-			// A message cannot be sent in a dry run, so compare the bodies directly.
+			// A step that sends a Service Bus message cannot be dry-run, so compare the two runs' message bodies
+			// instead.
 			if body, kept := r.Step.Body, requests[i].Step.Body; body != nil && kept != nil {
 				if !bytes.Equal(*kept, *body) {
 					s.report(r.Step.Name, string(*kept), string(*body))
@@ -127,13 +128,13 @@ func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	}
 }
 
-// compare dry-runs the functions a and b, and returns the HTTP requests that each would send. differ is true only
-// if the requests differ and both functions send the same requests again when rerun.
+// compare dry-runs the functions a and b, and returns the HTTP requests that each would send. differ reports whether
+// those requests differ. It is false if either function's requests vary between reruns, as with a random id.
 func (s *shadows) compare(ctx context.Context, c handler.Call, a, b handler.Func) (fromA, fromB string, differ bool) {
 	requests := func(f handler.Func) string {
 		_, sent := s.steps.dryRun(ctx, f, c, func(c Call) *reply {
 			if c.writes() {
-				return errorStatus(http.StatusBadRequest) // a status that no SDK retries
+				return errorStatus(http.StatusBadRequest) // keep the write from the downstream; no SDK retries a 400
 			}
 			return nil
 		})

@@ -35,7 +35,8 @@ type invocation struct {
 	workflow bool
 	serial   bool // the handler's concurrency limit is 1
 
-	intercept func(Call) *reply // intercept is set when the step runs without a worker. If it returns a reply, that replaces the downstream's.
+	// intercept is set when the step runs without a worker. If it returns a reply, that replaces the downstream's.
+	intercept func(Call) *reply
 }
 
 func (v *invocation) repeatable() bool { return v.role != roleCall || v.step.Idempotent }
@@ -104,8 +105,8 @@ func (s *invocations) watch(template invocation) handler.Step {
 	step.Call, step.Poll, step.Lookup = as(roleCall, step.Call), as(roleQuery, step.Poll), as(roleLookup, step.Lookup)
 	if probe := step.Probe; probe != nil {
 		step.Probe = func(ctx context.Context, after message.FailureClass) (err error) {
-			// after is empty for the health check that precedes a worker's first call. Skip that check, so that a
-			// test's downstream has to serve health checks only if a circuit breaker opens.
+			// The failure class is empty for the health check that precedes a worker's first call. Skip that check, so
+			// that a test's downstream has to serve health checks only if a circuit breaker opens.
 			if after == "" {
 				return message.ErrNoProbe
 			}

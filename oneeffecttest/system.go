@@ -73,7 +73,7 @@ type System struct {
 	conns      process.Connections
 	bus        *azservicebus.Client // nil while the system is suspended
 	receivers  map[source]*azservicebus.Receiver
-	entities   []entity                     // in the order in which messages flow; the first is the source
+	entities   []entity                     // the worker's source, then the entities that follow it, such as a retry queue
 	api        atomic.Pointer[http.Handler] // nil until the orchestrator is needed
 	downstream *downstream
 	documents  documents
@@ -82,12 +82,12 @@ type System struct {
 	sent       int
 
 	backlog        backlog
-	earlierLetters []DeadLetter // the dead letters that the source had before it was recreated
+	earlierLetters []DeadLetter // the source's dead letters from before it was recreated to turn sessions on or off
 
 	signals   []Signal  // a crash test's signals that are not sent yet
 	recipient string    // the task that gets signals[0] when alarm is reached
 	endless   bool      // System.await gave up because a workflow called Continue maxRounds times
-	alarm     time.Time // when the next signal is due or Advance ends; no time is skipped beyond it
+	alarm     time.Time // when the next signal is due or Advance ends; skipping ahead in time stops there
 	paths     paths
 	shadows   *shadows // nil except in the subtest workflow/captured_values
 	purity    *purity  // checks that projections and key functions are deterministic; set only in a crash test's run without faults
@@ -177,7 +177,7 @@ func (s *System) openServiceBus(id string) *azservicebus.Client {
 func closeServiceBus(client *azservicebus.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_ = client.Close(ctx) // the broker may have closed an idle connection
+	_ = client.Close(ctx) // may fail harmlessly if the broker has already closed an idle connection
 }
 
 func (s *System) settings() process.Settings {
@@ -186,8 +186,8 @@ func (s *System) settings() process.Settings {
 	return settings
 }
 
-// API returns the orchestrator's HTTP API, for example to cancel or replay an execution.
-// The orchestrator starts on first use. It does not maintain the execution list.
+// API returns the orchestrator's HTTP API, for example to cancel or replay an execution. The orchestrator starts on
+// first use. It does not follow the change feed, which is needed to list executions.
 //
 // To use package client, connect it to this handler:
 //

@@ -28,8 +28,8 @@ func taskCases(clean *observation) (all []fault) {
 	if len(clean.claims) == 0 {
 		return nil
 	}
-	// The second task (the twin) reuses the payload, which is known to be valid. It gets a fresh downstream, so that
-	// the test's downstream need not expect two tasks.
+	// The second task (the twin) reuses the first task's payload, which is known to be valid. It runs against a new
+	// instance of the downstream, so the user's fake downstream only has to handle one task.
 	if !clean.scenario.SharedKey && len(clean.requests) > 0 {
 		all = append(all, fault{name: "two_tasks/same_payload", twin: true, judge: judgeTwin})
 	}
@@ -61,8 +61,8 @@ func judgeTwin(twin, clean *observation) *finding {
 				return &finding{fmt.Sprintf("two tasks sent the same key %q with %s", key, r.endpoint()), whySharedKey}
 			}
 		}
-		// Detect a key that is a truncated task ID. On an existing queue, task IDs are random, so a key with at least half
-		// of the ID is accepted.
+		// Detect a key that is a truncated task ID. On an existing queue, half of the ID or more is accepted: those IDs
+		// look random, so two tasks are unlikely to share such a long prefix.
 		if id := r.by.input.Task; key != id && strings.HasPrefix(id, key) && (id == twinID || len(key) < len(id)/2) {
 			return &finding{fmt.Sprintf("task %s sent the key %q", id, key), "the key is truncated, so tasks whose IDs start alike share it. Send all of Task.IdempotencyKey, or a hash of it."}
 		}
@@ -70,9 +70,9 @@ func judgeTwin(twin, clean *observation) *finding {
 	return nil
 }
 
-// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies the task.
-// Such a key changes when the producer sends the message again. MessageIDs that the scenario sets itself are assumed to
-// be stable, and are not checked.
+// keyFromMessageID finds an idempotency key that contains the MessageID, although the task's business key does not.
+// Such a key changes when the producer resends the message with a new MessageID. MessageIDs that the scenario sets
+// itself are assumed to be stable, and are not checked.
 func (o *observation) keyFromMessageID() *finding {
 	for i, m := range o.scenario.numbered() {
 		for _, r := range o.requests {
@@ -88,10 +88,10 @@ func (o *observation) keyFromMessageID() *finding {
 	return nil
 }
 
-// keyFromHost finds an idempotency key that contains the host name. No crash would expose it, because all
-// workers of a test run on one host.
+// keyFromHost finds an idempotency key that contains the host name. Such a key changes when a worker on another host
+// takes over. An injected crash cannot show that, because all workers of a test run on one host.
 func (o *observation) keyFromHost() *finding {
-	host, _ := os.Hostname() // an empty name matches nothing
+	host, _ := os.Hostname() // after an error, host is empty and matches no key
 	for _, r := range o.requests {
 		if key := o.scenario.keyOf(r.Call); r.by != nil && r.by.step.Idempotent && r.writes() && namesHost(key, r.by.input, host, os.Getpid()) {
 			return &finding{
@@ -131,8 +131,8 @@ func requestID(c Call) string {
 }
 
 // ownsKey reports whether key, the idempotency key of r, comes from a value that differs between real tasks, such as
-// the ID of a created resource. The test's two tasks have the same payload, so both may send such a key although the
-// handler is correct.
+// the ID of a created resource. judgeTwin skips such a key. Its two tasks have the same payload, so even a correct
+// handler may send that key for both.
 func ownsKey(r request, key string, earlier []request) bool {
 	input := r.by.input
 	payload := leaves(input.Payload)
@@ -142,11 +142,12 @@ func ownsKey(r request, key string, earlier []request) bool {
 	for _, e := range earlier {
 		unique = append(unique, leaves([]byte(e.response))...) // values in earlier responses, such as the ID of a created resource
 	}
-	if !r.by.step.Idempotent { // an at-most-once step is given no idempotency key, so it may send a payload value as its key
+	// The worker gives an at-most-once step no idempotency key, so accept any payload value as that step's key.
+	if !r.by.step.Idempotent {
 		unique = append(unique, payload...)
 	}
-	// A field of the body may have a name like an idempotency key without being one. Accept that if the step's real key
-	// is in a header or the URL.
+	// key may come from a body field that is only named like an idempotency key. That is harmless if the request also
+	// has the step's real key in a header or the URL.
 	lookalike := strings.Contains(r.Body, key) && findKey(url.Values(r.Header)) == "" && input.Key != "" && key != input.Key &&
 		strings.Contains(fmt.Sprint(r.Header, r.URL), input.Key)
 	return lookalike || slices.ContainsFunc(unique, func(value string) bool {
@@ -162,7 +163,8 @@ func mentions(text, word string) bool {
 	if word == "" || !strings.Contains(text, word) {
 		return false
 	}
-	found, _ := regexp.MatchString(`(^|[^\pL\pN])`+regexp.QuoteMeta(word)+`($|[^\pL\pN])`, text) // a word with invalid UTF-8 matches nothing
+	// The pattern fails to compile only if word is invalid UTF-8, which then counts as not found.
+	found, _ := regexp.MatchString(`(^|[^\pL\pN])`+regexp.QuoteMeta(word)+`($|[^\pL\pN])`, text)
 	return found
 }
 

@@ -24,11 +24,12 @@ func slowCall(lock, d time.Duration, idempotency oneeffect.Idempotency) Options 
 
 func TestWorker_ResumesSoonAfterTheLockExpires(t *testing.T) {
 	for lock, lease := range map[time.Duration]time.Duration{15 * time.Second: 9 * time.Second, time.Minute: 54 * time.Second, 5 * time.Minute: 5 * time.Minute} {
-		// The worst time for a crash is just after a renewal.
+		// Crash just after the start, a lease renewal or a lock renewal. The wait for the expiry is longest then.
 		for _, after := range []time.Duration{10 * time.Millisecond, lease/3 + 10*time.Millisecond, lock/3 + 10*time.Millisecond} {
 			t.Run(fmt.Sprint(lock, "/", after), func(t *testing.T) {
 				Run(t, slowCall(lock, lock, oneeffect.Idempotent(time.Hour)), func(t *testing.T, s *System) {
-					time.Sleep(900 * time.Millisecond) // start late in a second, because Cosmos DB timestamps drop the fraction
+					// Start at 0.9 s past the second, where Cosmos DB's whole-second timestamps are far off.
+					time.Sleep(900 * time.Millisecond)
 					id := s.Submit("t", "a")
 					time.Sleep(after)
 					s.crash(nil)

@@ -26,7 +26,7 @@ func postTo(path string) handlerFunc {
 	}
 }
 
-// get sends a request that lacks the step's context.
+// get is a step function that deliberately does not pass its context to its HTTP request.
 func get(_ context.Context, t task) (created, error) {
 	response, err := t.HTTPClient.Get("https://api.example/plan") //nolint:noctx // the case under test
 	if err := oneeffect.CheckResponse(response, err); err != nil {

@@ -21,8 +21,8 @@ func (a *attempts) watch(ctx context.Context) context.Context {
 	})
 }
 
-// lost reports whether one of the call's requests may have been applied although no response confirms that. A transport
-// that does not use net/http leaves all counters at zero, and lost then judges by err alone.
+// lost reports whether any of the SDK call's requests has an unknown outcome, and so may have been applied. With a
+// transport that does not use net/http, all counters stay at zero and the result depends only on err.
 func (a *attempts) lost(err error) bool {
 	status, answered := outgoing.Status(err), a.answered.Load()
 	switch {

@@ -32,9 +32,9 @@ type Batch struct {
 
 	keyPath   string           // the container's partition key path; empty until Commit has built the entries
 	entries   []outgoing.Entry // the messages' outbox entries; they are the batch's first operations
-	turn      *outgoing.Turn   // the latest request's place in the partition's commit order; nil unless the outbox is ordered
+	turn      *outgoing.Turn   // the batch's place in its partition's commit order, as of its latest request; nil unless ordered
 	lost      bool             // a request's outcome is unknown: Cosmos DB may have applied it, or may yet apply it
-	since     time.Time        // since is the send time of the first request whose response was lost, or of the last request if none was lost.
+	since     time.Time        // when the latest request was sent; no longer updated once b.lost is set
 	committed bool
 	response  azcosmos.TransactionalBatchResponse
 }

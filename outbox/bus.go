@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// senders returns a function that opens senders on the caller's client. After a failure, it gives each new
-// sender a client from newClient, because the SDK has no call that replaces a client's connection.
+// senders returns a function that opens senders on the caller's client. After a failure, that client's connection may
+// be broken, and the SDK offers no way to replace it. So each new sender then gets its own client from newClient.
 func senders(bus *azservicebus.Client, newClient func() (*azservicebus.Client, error)) func(string, bool) (outgoing.Sender, error) {
 	var abandoned atomic.Int32
 	return func(entity string, afterFailure bool) (outgoing.Sender, error) {
@@ -28,7 +28,7 @@ func senders(bus *azservicebus.Client, newClient func() (*azservicebus.Client, e
 		if err != nil {
 			return nil, fmt.Errorf("create a Service Bus client: %w", err)
 		}
-		sender, err := client.NewSender(entity, nil) // if it fails, the client has no connection to close
+		sender, err := client.NewSender(entity, nil) // after an error, the client needs no Close: it has not connected yet
 		return watchedSender{ownSender{sender, client}, &abandoned}, err
 	}
 }
@@ -48,8 +48,9 @@ const (
 	maxAbandoned = 10_000      // no sender is opened while this many abandoned SDK calls are still blocked
 )
 
-// watchedSender abandons a call that outlasts its context. go-amqp 1.7.0 blocks in a send that is
-// cancelled as its link dies, until the link is closed. The dispatcher closes it after any error.
+// watchedSender stops waiting for an SDK call that is still blocked after its context is done. In go-amqp 1.7.0, a send
+// that is cancelled just as its link dies blocks until the link is closed. Returning an error unblocks it, because the
+// dispatcher closes the sender after any error.
 type watchedSender struct {
 	sdk       outgoing.Sender
 	abandoned *atomic.Int32

@@ -15,7 +15,7 @@ func TestRun_UsesTheClockOfCosmosDBWithoutItsFunction(t *testing.T) {
 				w.leave("orders", 3)
 				w.Go(w.box.Run)
 				time.Sleep(14 * time.Second)
-				w.expect("orders", 0, 3) // until RelayAge, the relay leaves the entries to the process that committed them
+				w.expect("orders", 0, 3) // the relay sends nothing yet, because the entries are younger than RelayAge
 				time.Sleep(17 * time.Second)
 				w.expect("orders", 3, 0)
 			})

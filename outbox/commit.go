@@ -92,8 +92,8 @@ func (b *Batch) commit(ctx context.Context) error {
 	}
 	b.committed = true
 	if len(b.entries) > 0 && (b.response.Success || !b.mayBeRelayed()) {
-		// Keep leaves the first entry in the container after its send, so that a late repeat of this batch conflicts
-		// with it. That is needed only if a request got no response, and so may still arrive.
+		// The field Keep leaves the first entry in the container after its send, so that a late repeat of this batch
+		// conflicts with it. Clear Keep unless a request got no response, because only such a request can still arrive.
 		b.entries[0].Keep = b.entries[0].Keep && b.lost
 		if b.turn != nil {
 			b.turn.Repeated = !b.response.Success
@@ -170,7 +170,8 @@ var errCounter = errors.New("cannot update the partition's counter")
 // request or an earlier one applied the batch.
 func (b *Batch) execute(ctx context.Context) error {
 	err := b.executeOnce(ctx)
-	if errors.Is(err, errCounter) { // another process may have just created the partition's counter of ordered commits
+	if errors.Is(err, errCounter) {
+		// Another process may have just created the partition's commit counter. A second try reads the counter again.
 		err = b.executeOnce(ctx)
 	}
 	return err
@@ -212,8 +213,8 @@ func (b *Batch) rolledBack(index, status int) error {
 		}
 		return fmt.Errorf("store the message for %q: %d %s", b.entries[index].Entity, status, http.StatusText(status))
 	}
-	// The SDK may have silently resent a batch that was already applied. If Outbox.Run had meanwhile sent and deleted
-	// the batch's outbox entries, the resent batch would fail on this operation instead of on an entry.
+	// The batch may have been applied despite this failure, because the SDK can silently resend it. A resent batch
+	// normally fails on an outbox entry. But once Outbox.Run has sent and deleted the entries, it can fail here.
 	b.lost = b.lost || b.mayBeRelayed()
 	if index == len(b.entries)+len(b.operations) {
 		return fmt.Errorf("%w: %d %s: commit again", errCounter, status, http.StatusText(status))
@@ -221,7 +222,8 @@ func (b *Batch) rolledBack(index, status int) error {
 	return &OperationError{Index: index - len(b.entries), StatusCode: status}
 }
 
-// repeatable reports whether the caller's operations are safe to send twice: they have no patch, or an ETag guards them.
+// repeatable reports whether the caller's operations are safe to send twice. A patch, such as an increment, is safe
+// only if the batch has an If-Match condition, which makes the repeat fail.
 func (b *Batch) repeatable() bool { return !b.patches || b.guarded }
 
 // mayBeRelayed reports whether the batch is old enough for Outbox.Run to have sent its messages. It allows a

@@ -244,12 +244,12 @@ func TestCommit_RepeatedAfterTheRelayHasNoSecondEffect(t *testing.T) {
 		w.expect("orders", 2, 0)
 
 		err := create.Commit(w.ctx)
-		// The item exists, but this batch's first Commit may have created it, so the conflict is no rejection.
+		// The item exists, but this batch's first Commit may have created it. So the error must not be ErrRejected.
 		w.expectError(err, outbox.ErrOutcomeUnknown)
 		w.expectFailedOperation(err, 0, http.StatusConflict)
 		w.expectError(patch.Commit(w.ctx), outbox.ErrOutcomeUnknown, "could be applied twice")
 		w.Must(upsert.Commit(w.ctx))
-		err = w.order("o-1").Commit(w.ctx) // a new batch has no earlier Commit, so its conflict is a rejection
+		err = w.order("o-1").Commit(w.ctx) // a new batch cannot have created the item, so its conflict is ErrRejected
 		w.expectError(err, outbox.ErrRejected)
 		w.expectFailedOperation(err, 0, http.StatusConflict)
 

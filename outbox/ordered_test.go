@@ -104,7 +104,8 @@ func TestOrdered_CostsOneRequestAndNothingWhenOff(t *testing.T) {
 				t.Errorf("Ordered %t: two processes made the requests %v, and concurrent callers %v; want %v", on, alternating, concurrent, want)
 			}
 			w.Hub.EndLag("customers")
-			w.expect("orders", 4*commits, each-2) // with Ordered, the counter item remains
+			// No outbox entries remain, except that Ordered leaves one item: the counter that numbers the commits.
+			w.expect("orders", 4*commits, each-2)
 		})
 	}
 }
@@ -137,7 +138,8 @@ func TestOrdered_ReplicasRelayABacklogInOrder(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 		for i := range 3 {
-			w.Go(w.open(fmt.Sprint("replica-", i), outbox.Options{RelayPeriod: time.Hour}).Run) // a relay does not need Ordered
+			// A relay keeps the entries in order even without Options.Ordered.
+			w.Go(w.open(fmt.Sprint("replica-", i), outbox.Options{RelayPeriod: time.Hour}).Run)
 		}
 		time.Sleep(5 * time.Second)
 		w.expectSession("a", ids...)
@@ -156,7 +158,8 @@ func TestOrdered_RejectedMessageBlocksOnlyItsSession(t *testing.T) {
 		b := box.NewBatch(customer)
 		b.Send("Orders", &azservicebus.Message{MessageID: new("too-large"), SessionID: new("a"), Body: make([]byte, 257<<10)})
 		w.Must(b.Commit(w.ctx))
-		for i, id := range numbered("b", 4) { // the last "b" message has more than a page of blocked entries before it
+		// Session "b" must not be held up, even when more than a page of blocked "a" entries precedes its message.
+		for i, id := range numbered("b", 4) {
 			w.Must(inSessions(box, ids[30*i:30*i+30]...).Commit(w.ctx))
 			w.Must(inSessions(box, id).Commit(w.ctx))
 		}
@@ -194,16 +197,16 @@ func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) {
 		w.expectSession("a", "a0", "a1")
 		w.Must(b.Commit(w.ctx))
 
-		// The repeated Commit above must not have raised the count of sent commits. Otherwise the commit of b1
-		// would assume that b0 has been sent.
+		// The outbox counts the commits whose messages were sent, and the repeated Commit must not count twice. If it
+		// did, the commit of b1 would assume that b0 has been sent, and b1 would overtake it.
 		w.Must(inSessions(w.cutOff(ordered), "b0").Commit(w.ctx))
 		w.Must(inSessions(other, "b1").Commit(w.ctx))
 		w.expectSession("b", "b0", "b1")
 	})
 }
 
-// A rejected batch that is committed again gets a new number, so its message follows that of a commit which was
-// applied in between (outgoing/Q2).
+// Ordered commits are numbered. If Cosmos DB rejects a batch and it is committed again, it gets a new number. Its
+// message is therefore sent after those of the commits in between (outgoing/Q2).
 func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	run(t, func(w *world) {
 		b := inSessions(w.open("shop", ordered), "a1")
@@ -222,8 +225,8 @@ func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	})
 }
 
-// A slow commit delays the next one by at most a second, and still succeeds. Session "a" is the partition's first,
-// so both of its commits also try to create the counter that orders the partition's messages.
+// A slow commit delays the next one by at most a second, and still succeeds. Session "a" tests this on an empty
+// partition, where both commits also try to create the counter that orders the partition's messages.
 func TestOrdered_SlowCommitIsPassedAndStillSucceeds(t *testing.T) {
 	run(t, func(w *world) {
 		box := w.open("shop", ordered)

@@ -93,10 +93,10 @@ func New(container *azcosmos.ContainerClient, bus *azservicebus.Client, o Option
 	return box
 }
 
-// Run sends the messages that Commit could not, until ctx is cancelled. It then calls Close and
-// returns nil. Run it in at least one process; any number can share a container.
+// Run sends the messages that Commit could not, until ctx is cancelled. It then calls Close and returns nil. Run it in
+// at least one process; any number can share a container.
 //
-// Run outlasts outages. It returns an error only for invalid options or an unsuitable container.
+// Run keeps retrying during an outage. It returns an error only for invalid options or an unsuitable container.
 func (o *Outbox) Run(ctx context.Context) error {
 	check, cancel := context.WithTimeout(ctx, checkTimeout)
 	_, err := o.checkContainer(check)
@@ -124,8 +124,8 @@ func (o *Outbox) OldestAge(ctx context.Context) (time.Duration, error) {
 	return age, nil
 }
 
-// Close waits for the sends that Commit has started, and closes the outbox's senders. Call it
-// before you close the clients, unless Run does. A later Commit opens new senders.
+// Close waits for the sends that Commit has started, and closes the outbox's senders. Call it before you close the
+// clients. Run calls Close itself when its context is cancelled. A later Commit opens new senders.
 func (o *Outbox) Close() {
 	if o.invalid == nil {
 		o.dispatcher.Close()

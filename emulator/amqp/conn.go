@@ -35,7 +35,7 @@ type Conn struct {
 	broken    error               // the write error that stopped the writer
 	closeBy   time.Time           // deadline for the peer's close frame, set when closing starts
 	out       []byte              // the write queue: encoded frames that are not yet written
-	spare     []byte              // buffer that replaces out during a write; nil while both are in use
+	spare     []byte              // becomes the write queue while the old queue is written; nil during that write
 	busy      bool                // the writer or the reader is writing to the network
 	writing   int                 // size in bytes of the write in progress
 	reading   bool                // the reader is handling buffered frames, so Conn.nudge postpones waking the writer
@@ -93,7 +93,7 @@ func (c *Conn) shut(e *Error, cause error) {
 	defer c.mu.Unlock()
 	if c.phase == running {
 		if err := c.queue(0, &Close{Error: e}); err != nil {
-			// e.Info cannot be encoded, so send only the condition and description.
+			// Encoding failed because of a value in e.Info, so send only the condition and description.
 			_ = c.queue(0, &Close{Error: Errorf(e.Condition, "%s", e.Description)})
 		}
 		c.phase = closing

@@ -43,7 +43,8 @@ func (s *session) onTransfer(p *Transfer, payload []byte) *Error {
 	}
 	d, e := l.receive(p, payload)
 	if e != nil {
-		_ = l.end(e) // encoding cannot fail, because e.Info is empty
+		// Detach the link. The frame can always be encoded, because this error has no Info map.
+		_ = l.end(e)
 	}
 	c.mu.Unlock()
 	if e != nil {
@@ -136,8 +137,8 @@ type settlement struct {
 	begin, end int // offsets of the encoded frame in Conn.out
 }
 
-// broadest is the maximum number of deliveries that one disposition settles. The limit exists because clients
-// scan the whole range once for each delivery in it.
+// broadest is the maximum number of deliveries that one disposition frame settles. A long range of delivery ids is slow
+// for clients, because they scan the whole range once for each delivery in it.
 const broadest = 32
 
 // queueSettlement queues a disposition for one delivery. Consecutive accepted deliveries share one frame, as
@@ -160,7 +161,7 @@ func (c *Conn) queueSettlement(s *session, role Role, id uint32, state State) er
 	return nil
 }
 
-// widens reports whether the disposition can be extended to accept delivery id too.
+// widens reports whether the queued disposition's range can be extended to include the delivery with the given id.
 func (l *settlement) widens(s *session, role Role, id uint32) bool {
 	_, accepted := l.frame.State.(Accepted)
 	return accepted && l.s == s && l.frame.Role == role && id == l.frame.Last.Or(l.frame.First)+1 &&

@@ -13,7 +13,8 @@ import (
 	client "github.com/Azure/go-amqp"
 )
 
-// peekLock returns the go-amqp options for a peek-lock receiver, which settles after the sender does.
+// peekLock returns the go-amqp options for a peek-lock receiver. Such a receiver sends a message's outcome, and waits
+// for the server to settle the message.
 func peekLock(credit int32) *client.ReceiverOptions {
 	return &client.ReceiverOptions{Credit: credit, SettlementMode: client.ReceiverSettleModeSecond.Ptr()}
 }
@@ -225,7 +226,7 @@ func TestDrain_WithGoAMQP(t *testing.T) {
 
 func TestOutgoing_MoreMessagesThanSessionWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const messages = 12_000 // the client's window is 5,000 transfers
+		const messages = 12_000 // more than the client's session window of 5,000 transfers
 		sent := 0
 		h := &testHandler{credit: func(l *Link) {
 			for sent < messages && l.Credit() > 0 {

@@ -28,8 +28,8 @@ func newFrameReader(c *Conn) *frameReader {
 	return &frameReader{br: bufio.NewReaderSize(&armedReader{c: c, more: more}, int(c.o.MaxFrameSize)), max: c.o.MaxFrameSize}
 }
 
-// armedReader reads from the network. Before each read that may block, it flushes the responses that Conn.nudge has
-// left in the write queue, and sets the read deadline.
+// armedReader reads from the network. While it has input, responses collect in the write queue so that they can share
+// one write (see Conn.nudge). Before each read that may block, it flushes them and sets the read deadline.
 type armedReader struct {
 	c      *Conn
 	more   tryReader // nil if the connection has no non-blocking read
@@ -54,9 +54,9 @@ func (r *armedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readOn tries a non-blocking read if responses are waiting in the write queue. The responses to the new frames can
-// then share one write with them. To limit that delay, readOn returns 0 once MaxFrameSize bytes have been read since
-// the last flush.
+// readOn tries a non-blocking read if responses are waiting in the write queue. If more frames have arrived, their
+// responses can then go out in the same write. That delays the waiting responses, so readOn returns 0 once MaxFrameSize
+// bytes have been read since the last flush.
 func (r *armedReader) readOn(p []byte) int {
 	if r.more == nil || r.putOff >= int(r.c.o.MaxFrameSize) {
 		return 0
@@ -72,8 +72,8 @@ func (r *armedReader) readOn(p []byte) int {
 	return n
 }
 
-// arm prepares for a blocking read. It flushes the responses that Conn.nudge has left in the write queue, and sets the
-// read deadline for the connection's phase.
+// arm prepares for a blocking read. It flushes the responses that are waiting in the write queue (see Conn.nudge). It
+// also sets the read deadline, which depends on whether the connection is opening, open or closing.
 func (c *Conn) arm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +93,7 @@ func (c *Conn) arm() {
 	case c.o.IdleTimeout > 0:
 		deadline = time.Now().Add(c.o.IdleTimeout)
 	}
-	_ = c.nc.SetReadDeadline(deadline) // on failure, the next read returns the error
+	_ = c.nc.SetReadDeadline(deadline) // if this fails, the next read fails too and reports the error
 }
 
 func (r *frameReader) header() (h [8]byte, err error) {

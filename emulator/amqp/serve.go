@@ -71,7 +71,8 @@ func serve(ctx context.Context, nc net.Conn, h Handler, o Options) error {
 		wg.Done()
 	}
 	wg.Wait()
-	_ = nc.Close() // the writer has exited, and nc may already be closed
+	// The writer goroutine has exited. Ignore the error, because nc may already be closed.
+	_ = nc.Close()
 
 	err = c.reason()
 	c.tellDetached()

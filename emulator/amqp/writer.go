@@ -58,7 +58,8 @@ func (c *Conn) take() []byte {
 	buf := c.out
 	c.out, c.spare = c.spare[:0], nil
 	c.busy, c.writing = true, len(buf)
-	c.settled.s = nil // the last disposition frame is now being written, so no more deliveries can be added to its range
+	// Stop queueSettlement from adding deliveries to the last disposition frame, which has now left the write queue.
+	c.settled.s = nil
 	return buf
 }
 

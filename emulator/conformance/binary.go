@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// testLimit is the timeout for one test. The slowest tests take half a minute, because they wait for an
-// identity provider that does not exist in the network namespace.
+// testLimit is the timeout for one test. The slowest tests take half a minute: they wait for an identity provider,
+// which they cannot reach because they run in an isolated Linux network namespace.
 const testLimit = time.Minute
 
 // wholeName compiles expression, anchored to match a full test name. An empty expression matches every

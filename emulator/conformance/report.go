@@ -38,7 +38,7 @@ type report struct {
 	verbose bool
 	labels  map[string]*count // by suite and package
 	suites  map[string]*count
-	seconds map[string]*count // the outcomes of the checks run with Node.js clients, by the client's title
+	seconds map[string]*count // the results of each "second client" (a Node.js script), by its title
 }
 
 func newReport(out io.Writer, verbose bool) *report {

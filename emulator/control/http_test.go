@@ -30,8 +30,8 @@ func want(t *testing.T, h *Hub, status int, method, target, body string) string 
 	return wantStatus(t, method+" "+target, w, status)
 }
 
-// wantStatus checks a response's status and returns its body. It calls t.Fatalf, so other goroutines must
-// only call do and leave this check to the test's goroutine.
+// wantStatus checks a response's status and returns its body. It may call t.Fatalf, so use it only on the test's
+// goroutine. Other goroutines send their requests with do() and pass the response back.
 func wantStatus(t *testing.T, what string, w *httptest.ResponseRecorder, status int) string {
 	t.Helper()
 	if w.Code != status {

@@ -17,7 +17,7 @@ type Hub struct {
 	switches atomic.Pointer[map[string]bool] // copy-on-write, so Off needs no lock
 	lags     atomic.Pointer[map[string]*Lag] // copy-on-write, so LagOf needs no lock
 	offset   atomic.Int64                    // sum of all clock jumps, in nanoseconds
-	concerns atomic.Pointer[[]*armed]        // same slice as rules, so Concerns needs no lock
+	concerns atomic.Pointer[[]*armed]        // the rules field, stored again so that Concerns needs no lock
 
 	mu        sync.Mutex
 	jumped    chan struct{}

@@ -9,7 +9,7 @@ type Op struct {
 	Entity    string // lower case: "tasks", "task-events/subscriptions/orchestrator", "claims", "/customers"
 	Client    string // the caller's ApplicationID, or ""
 	Key       string // Service Bus: MessageID; Cosmos: item id; downstream: Idempotency-Key
-	Body      []byte // the JSON document, if any; do not modify it afterwards
+	Body      []byte // the JSON document, if any; do not modify it after passing the Op to the Hub
 }
 
 // operations lists each service's operation names. A rule that names any other operation could never fire,
@@ -42,7 +42,7 @@ const (
 	Answer
 	// Detach detaches the AMQP link, with Decision.Condition as the error condition.
 	Detach
-	// Reset drops the connection. For HTTP it is the same as Drop.
+	// Reset has the same effect as Drop, over both AMQP and HTTP.
 	Reset
 	// Close closes the AMQP connection with the decision's Condition.
 	Close

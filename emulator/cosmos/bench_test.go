@@ -77,7 +77,8 @@ func BenchmarkServer(b *testing.B) {
 	for range 1000 {
 		execute()
 	}
-	send(200, http.MethodPost, executions, `{"query":"SELECT * FROM c WHERE c._ts <= 1"}`, // builds an index that later writes must update
+	// This query makes the emulator build an index on _ts, which the writes below must then update.
+	send(200, http.MethodPost, executions, `{"query":"SELECT * FROM c WHERE c._ts <= 1"}`,
 		"x-ms-documentdb-query", "True", "x-ms-documentdb-query-enablecrosspartition", "true")
 	b.Run("batch of two, of which one is deleted", func(b *testing.B) {
 		for b.Loop() {

@@ -16,7 +16,7 @@ import (
 // repeat or disappear. Queries with DISTINCT, OFFSET, JOIN or aggregates resume by counting results instead.
 type continuation struct {
 	bound   string // hash of the container, query, parameters and partition key
-	more    bool   // false after the last page
+	more    bool   // another page follows
 	ordinal uint64 // creation number of the last item examined or, with ORDER BY, of the last item returned
 	keys    []value
 	taken   int       // number of results returned so far
@@ -37,7 +37,8 @@ func (c continuation) token() string {
 	}
 	var keys []any
 	for _, k := range c.keys {
-		keys = append(keys, []any{k}) // wrapped so that undefined is encoded as []
+		// JSON cannot represent undefined, so each sort key gets its own array. An undefined key is encoded as [].
+		keys = append(keys, []any{k})
 	}
 	if keys != nil {
 		o.set("k", keys)

@@ -35,7 +35,8 @@ func (d *document) body() *object {
 	}
 	o, err := parseObject(d.text)
 	if err != nil {
-		panic("a stored document is not what was stored: " + err.Error()) // appendValue writes valid JSON
+		// This cannot happen: d.text comes from appendValue, which writes valid JSON.
+		panic("a stored document is not what was stored: " + err.Error())
 	}
 	kept := weak.Make(o)
 	d.tree.Store(&kept)

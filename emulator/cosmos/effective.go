@@ -121,7 +121,7 @@ func (r *effectiveRange) holds(d keyDefinition, item *object) bool {
 	return r.min <= text && text < r.max
 }
 
-// only yields the items whose effective partition key is in the range. A nil range includes all items.
+// only filters the items, and keeps those whose effective partition key is in the range. A nil range keeps every item.
 func (r *effectiveRange) only(d keyDefinition, all iter.Seq[*document]) iter.Seq[*document] {
 	if r == nil {
 		return all

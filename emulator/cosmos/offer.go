@@ -85,8 +85,8 @@ func validThroughput(content *object) *failure {
 // addOffer creates the offer of the database or container with the given _rid. The caller holds the store's lock.
 func (s *store) addOffer(content *object, owner, link string, now int64) {
 	o := &offer{serial: s.nextSerial(), owner: owner}
-	// Clients address an offer by its lower-cased _rid, so generate one without upper case to avoid
-	// collisions.
+	// Clients convert an offer's _rid to lower case, so two _rids that differ only in case would collide. Use only
+	// lower-case letters and digits.
 	o.rid = "o" + strconv.FormatUint(uint64(o.serial), 36)
 	body := &object{}
 	body.set("id", o.rid)

@@ -271,8 +271,8 @@ func (p *parser) source(place int) (source, error) {
 // keeps it from colliding with a name in a query.
 const documentName = "\x00document"
 
-// variable returns a reference to an alias, and records its first use for error messages. If root is true,
-// the name stands for the item.
+// variable returns a reference to an alias, and records its first use for error messages. If root is true, name is the
+// container's name in the query, such as c in "FROM c", and refers to the item that is being read.
 func (p *parser) variable(name token, root bool) variable {
 	if root {
 		return variable{documentName}

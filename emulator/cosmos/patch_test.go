@@ -121,7 +121,7 @@ func TestPatch_ChecksCondition(t *testing.T) {
 		"from c":                                             0,
 		"from c where c.stock > 5":                           412,
 		"from c where c.missing = 5":                         412,
-		"from c where NOT (c.missing = 5)":                   412, // undefined is not true
+		"from c where NOT (c.missing = 5)":                   412, // the comparison is undefined, and so is its negation
 		"from c where c.stock":                               412,
 		"from c where IS_DEFINED(c.missing)":                 412,
 		"where c.stock = 5":                                  400,

@@ -378,7 +378,7 @@ func TestQuery_PageCounts(t *testing.T) {
 		{"SELECT * FROM c", one, 5, 10, 3},
 		{"SELECT * FROM c WHERE c.n < 4", one, 5, 4, 1},
 		{"SELECT * FROM c WHERE c.n < 5", one, 5, 5, 2},
-		{"SELECT * FROM c ORDER BY c.n", one, 5, 10, 2}, // ORDER BY needs no empty last page
+		{"SELECT * FROM c ORDER BY c.n", one, 5, 10, 2}, // unlike a scan, ORDER BY does not end with an empty page
 		{"SELECT * FROM c ORDER BY c.n DESC", one, 4, 10, 3},
 		{"SELECT TOP 5 * FROM c", one, 5, 5, 1},
 		{"SELECT TOP 7 * FROM c ORDER BY c.n", one, 5, 7, 2},

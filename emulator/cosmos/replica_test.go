@@ -63,7 +63,7 @@ func TestReplica_StaleWithoutSessionToken(t *testing.T) {
 		}{
 			"without a token":         {nil, 1},
 			"with a token of then":    {first, 1},
-			"with one that is newer":  {second, 3}, // served by an up-to-date replica
+			"with one that is newer":  {second, 3}, // the lagging replica lacks this write, so a current one responds
 			"with that of the newest": {third, 3},
 		} {
 			if got := n(t, c, test.token); got != test.want {

@@ -90,7 +90,8 @@ func step(w *world, random *rand.Rand, n int) answer {
 	database := "/dbs/oneeffect/colls"
 	path := database + "/" + name
 	one := path + "/docs/" + id
-	switch random.IntN(16) { // 13 to 15 match no case, and create the container that the other requests need
+	// The values 13 to 15 reach the request after the switch. It creates the container that the other requests need.
+	switch random.IntN(16) {
 	case 0, 1, 2:
 		return w.send(request{method: "POST", path: path + "/docs", headers: with(headers, "x-ms-documentdb-is-upsert", "true"), body: item})
 	case 3, 4:

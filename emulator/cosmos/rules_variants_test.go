@@ -10,11 +10,11 @@ import (
 // fail.
 type guarded struct{ Says, Off, Test string }
 
-// rules lists every guarantee that has a switch. If several tests cover one switch, each must fail on its
-// own.
+// rules lists every guarantee of the emulator that can be switched off. If several rows name the same switch, each of
+// their tests must fail while it is off.
 //
-// Input validation (of JSON, URL paths, patches, partition keys and queries) has no switches, because it runs
-// without access to the account. Tables of rejected inputs test it instead.
+// Input validation (of JSON, URL paths, patches, partition keys and queries) cannot be switched off, because that code
+// has no access to the account and its switches. Tables of rejected inputs test it instead.
 var rules = []guarded{
 	{"every write looks at its If-Match", "if-match", "TestIfMatch_CheckedByEveryWrite"},
 	{"of a hundred replaces under one ETag one wins", "check-and-write", "TestConcurrency_OneOf100ReplacesWins"},

@@ -71,7 +71,8 @@ func (c *container) cheapest(base *sequence[*document], demanded []bound) items 
 		if least < indexAt {
 			break
 		}
-		if b.undefined { // an index would miss the items that lack the property, which b also allows
+		// Items that lack the property also satisfy this condition, and an index would miss them.
+		if b.undefined {
 			continue
 		}
 		x := c.indexOf(b.path)
@@ -94,8 +95,8 @@ func (c *container) cheapest(base *sequence[*document], demanded []bound) items 
 	return func(after uint64) iter.Seq[*document] { return chosen.find(entries, after) }
 }
 
-// sorting multiplies the estimated cost of using an index if the matching items must then be sorted into creation
-// order. container.cheapest compares that cost with the cost of a scan.
+// sorting is a cost factor. container.cheapest multiplies an index's estimated cost by it if the items found must then
+// be sorted into creation order.
 const sorting = 4
 
 func (b bound) find(entries *sequence[indexEntry], after uint64) iter.Seq[*document] {

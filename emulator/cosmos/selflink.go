@@ -15,9 +15,9 @@ func ridBytes(rid string) []byte {
 	return b
 }
 
-// resolveSelfLink translates a path of resource IDs (_rid), such as a _self link, to names. Such a request is
-// signed with its last resource ID in lower case. An unknown ID is left in place, so the request gets the
-// usual 404.
+// resolveSelfLink translates a path of resource IDs (_rid), such as a _self link, to names. An unknown ID is left in
+// place, so the request gets the usual 404. The result's link field is the path's last resource ID in lower case,
+// because that is what the client signs in such a request.
 func (s *store) resolveSelfLink(t target) target {
 	if !strings.HasSuffix(t.database, "==") || len(ridBytes(t.database)) != 4 {
 		return t

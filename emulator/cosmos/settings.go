@@ -187,7 +187,7 @@ func readIndexPaths(policy *object, name string) ([]indexPath, *failure) {
 		text := o.text("path")
 		var p indexPath
 		switch {
-		case text == "/": // the older spelling of /*
+		case text == "/": // a legacy form that means the same as "/*"
 			text = ""
 		case strings.HasSuffix(text, "/*"):
 			text = strings.TrimSuffix(text, "/*")

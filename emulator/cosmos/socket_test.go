@@ -37,9 +37,9 @@ func TestServer_OverHTTP1AndHTTP2(t *testing.T) {
 			client := must2(azcosmos.NewClientWithKey(server.URL, credential, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{
 				Transport: server.Client(),
 				Telemetry: policy.TelemetryOptions{ApplicationID: "worker-1"},
-				// Disable retries. Over HTTP/2, a "drop" fault rule resets the stream instead of closing the
-				// connection. The SDK retries after a stream reset, even for writes, although it does not retry after a
-				// closed connection.
+				// Disable retries, so that a "drop" fault rule has the same result with both protocols. Over HTTP/1.1
+				// the rule closes the connection, and the SDK does not retry. Over HTTP/2 it resets the stream, and the
+				// SDK would retry even a write.
 				Retry: policy.RetryOptions{MaxRetries: -1},
 			}}))(t)
 			t.Cleanup(client.Close)

@@ -25,7 +25,7 @@ type selection struct {
 	limit    int
 
 	aggregates []*aggregate // the aggregate calls in columns, ordered by aggregate.index
-	size       int          // tokens in the whole query; work.item gives a longer query a larger budget
+	size       int          // the number of tokens in the whole query; a longer query gets more evaluation steps
 	fromAt     span         // the tokens after FROM
 	whereAt    span
 }

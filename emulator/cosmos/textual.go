@@ -60,7 +60,8 @@ func trims(blanks func(string) string, these func(s, cutset string) string) func
 			return blanks(s)
 		}
 		cutset, ok := a[1].(string)
-		if !ok || !w.spend(len(cutset)+len(s)*(len(cutset)/1024)) { // charge the query's work limit for up to one scan of cutset per character of s
+		// Trimming may scan cutset once for each character of s. Count that towards the query's work limit.
+		if !ok || !w.spend(len(cutset)+len(s)*(len(cutset)/1024)) {
 			return undefined{}
 		}
 		return these(s, cutset)

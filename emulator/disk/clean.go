@@ -14,14 +14,15 @@ type cleaner struct {
 	debt    int64  // bytes that compaction must still examine before the next write; see haste
 }
 
-// haste is the number of bytes of the oldest segment that compaction examines for each new byte written. Only the
-// obsolete bytes among them are freed, so compaction keeps up with writes if at least 1/haste of that segment is
-// obsolete. With a value of 2, the log would grow whenever more than half of the segment is still in use.
+// haste is the speed of compaction: for each new byte written, it examines this many bytes of the oldest segment. It
+// frees only those that are obsolete. At a speed of 4, it keeps up with writes if at least a quarter of the segment is
+// obsolete. A speed of 2 would let the log grow unless half were obsolete.
 const haste = 4
 
-// clean performs one step of compaction if the log has too much obsolete data. It copies live records from the
-// oldest segment to l.front, to be written with the next group of records. The argument is that group's size, and
-// one step examines haste*written bytes. clean reports whether the segment can be deleted once the group is on disk.
+// clean performs one step of compaction if the log has too much obsolete data. The argument "written" is the size of
+// the next group of records. clean examines haste times as many bytes of the oldest segment, and copies their live
+// records to l.front, which is written with that group. It reports whether the segment can be deleted once the group is
+// on disk.
 //
 // A record is copied only if the index still points to it, so deleted or overwritten values never reappear.
 func (l *log) clean(written int64) (released bool, err error) {
@@ -74,8 +75,8 @@ func (l *log) tidy() error {
 	return nil
 }
 
-// enter reads the next group of records from segment g and verifies its checksums. Otherwise compaction would copy
-// corrupt records, give them a valid checksum and hide the damage.
+// enter reads the next group of records from segment g and verifies its checksums. Without that check, compaction would
+// copy corrupt records and give them a valid checksum, which would hide the damage.
 func (c *cleaner) enter(g *segment) error {
 	var head [groupSize]byte
 	if _, err := g.file.ReadAt(head[:], c.offset); err != nil {

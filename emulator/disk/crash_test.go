@@ -81,8 +81,8 @@ func TestRecovery_CrashAtEveryFileOperation(t *testing.T) {
 	mustClose(t, s)
 }
 
-// change updates the store from the first given content to the second, in one operation, and waits until the update
-// is on disk.
+// change applies the differences between "before" and "after" to the store in one operation, and waits until they are
+// on disk.
 func change(s *Store, before, after content) {
 	s.Begin()
 	for bucket, keys := range before {

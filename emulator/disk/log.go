@@ -152,8 +152,8 @@ func (l *log) load(visit func(bucket string, key, value []byte) error) error {
 	})
 }
 
-// close closes all files. If its argument is true, it first appends an empty group of records, which lets recovery
-// distinguish corruption of the last data from an interrupted write.
+// close closes all files. If "whole" is true, it first appends an empty group of records. That group proves that the
+// write before it finished, so recovery treats damage there as corruption, not as an interrupted write.
 func (l *log) close(whole bool) error {
 	var errs []error
 	if whole {

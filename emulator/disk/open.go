@@ -115,8 +115,8 @@ func (l *log) list() (numbers []uint32, err error) {
 	return numbers, err
 }
 
-// replay rebuilds the index from the segments in use and truncates any incomplete group at the end of the last
-// one. It returns the numbers of the obsolete segments.
+// replay rebuilds the index from the segment files in use. If the last segment ends with a partly written group of
+// records, replay cuts that group off. It returns the numbers of the obsolete segments.
 func (l *log) replay(numbers []uint32) (stale []uint32, err error) {
 	last, tail, err := l.enter(numbers[len(numbers)-1], nil)
 	if err != nil {

@@ -99,7 +99,8 @@ func (d *Door) meet(ctx context.Context, c *conn, requests *handover) {
 	if patience == 0 {
 		patience = defaultPatience
 	}
-	_ = c.SetDeadline(time.Now().Add(patience)) // if a deadline cannot be set, the next read fails too
+	// Ignore the error: if the deadline cannot be set, the read in greet fails too.
+	_ = c.SetDeadline(time.Now().Add(patience))
 	stop := context.AfterFunc(ctx, func() { _ = c.socket.Close() })
 	nc, spoken, err := d.greet(ctx, c)
 	if !stop() || err != nil {

@@ -215,7 +215,8 @@ func TestDetection_ClearsDeadline(t *testing.T) {
 func TestHTTP_AbortDropsConnection(t *testing.T) {
 	for _, road := range roads {
 		inBubble(t, func(t *testing.T, w *world) {
-			c, _ := w.come(road) // over TLS, the client offers HTTP/2
+			// Over TLS, this client also offers HTTP/2, which the server must not select.
+			c, _ := w.come(road)
 			w.send(c, "GET /abort HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if got := w.wantCut(c); got != "" {
 				t.Errorf("%s: %q came", road, got)
@@ -281,7 +282,8 @@ func TestServe_ShutdownLeaksNothing(t *testing.T) {
 				synctest.Wait()
 				begun := time.Now()
 				w.shut()
-				if took := time.Since(begun); took > 7*time.Second { // 1 s of shutdownGrace, 5 s for TLS close_notify
+				// The limit allows 1 s for shutdownGrace and 5 s for sending the TLS close_notify alert, plus a margin.
+				if took := time.Since(begun); took > 7*time.Second {
 					t.Errorf("it took %v to end", took)
 				}
 			})

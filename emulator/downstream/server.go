@@ -88,8 +88,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 // Transport returns an in-process transport to the server.
 func (s *Server) Transport() *inprocess.RoundTripper { return s.transport }
 
-// Close cancels calls made through Transport and waits for them. A call that is held by a fault rule with Late set
-// ignores the cancellation, and returns when the control.Hub is closed.
+// Close cancels calls made through Transport and waits for them. A fault rule can hold a call even after its client has
+// gone (control.Rule.Late). Such a call ignores the cancellation, and returns when the control.Hub is closed.
 func (s *Server) Close() error {
 	s.transport.Close()
 	return nil

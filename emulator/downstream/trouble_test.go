@@ -65,7 +65,7 @@ func TestFaultRule_RedirectsToAnotherHost(t *testing.T) {
 	})
 }
 
-// With the switch downstream.reply-ends off, a response body never ends (downstream/S7).
+// The test disables the emulator's guarantee downstream.reply-ends, so the response body is endless (downstream/S7).
 func TestEndlessBody_StopsWhenClientCancels(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		if err := w.hub.Switch("downstream.reply-ends", true); err != nil {

@@ -108,8 +108,8 @@ func (w *responseWriter) begin(length int64, start []byte) {
 		Request:       w.exchange.caller,
 	}
 	if len(w.held) > 0 {
-		// This cannot block, because the stream is empty. If the caller has disconnected, the handler's next
-		// write fails.
+		// This cannot block, because the stream is empty. Its error can be ignored: if the caller has disconnected, the
+		// handler's next write fails too.
 		_, _ = w.exchange.answer.Write(w.held)
 		w.held = nil
 	}

@@ -28,10 +28,10 @@ const (
 	maxPage     = 1000
 )
 
-// apiVersions matches the management API's api-version values. MaxMessageSizeInKilobytes was added in 2021-05,
-// and a topic's filter counts in 2024-05.
+// apiVersions matches the management API's api-version values.
 var apiVersions = regexp.MustCompile(`^20(1[3-9]|2[0-4])-(0[1-9]|1[0-2])$`)
 
+// The first api-versions whose responses include MaxMessageSizeInKilobytes, and a topic's filter counts.
 const (
 	apiWithMessageSize  = "2021-05"
 	apiWithFilterCounts = "2024-05"
@@ -133,15 +133,16 @@ func (s *Server) admin(w http.ResponseWriter, r *http.Request) {
 	case control.Silence:
 		<-r.Context().Done()
 	}
-	panic(http.ErrAbortHandler) // HTTP has no AMQP link to detach, so any other fault drops the connection
+	// Every remaining fault drops the connection. That includes "detach", because HTTP has no link to detach.
+	panic(http.ErrAbortHandler)
 }
 
 // adminRuled executes a request, evaluating fault rules before and after it. The returned kind tells the caller
 // whether to send the response, never respond, or drop the connection.
 func (s *Server) adminRuled(w http.ResponseWriter, r *http.Request) (answer, control.Kind) {
 	if s.hub.Isolated(clientName(r.UserAgent())) {
-		// The caller will wait for the client to disconnect, which net/http notices only after the request body has
-		// been read.
+		// Server.admin will wait for the client to disconnect. Read the request body first, because net/http notices a
+		// disconnect only after that.
 		_, _ = io.Copy(io.Discard, http.MaxBytesReader(w, r.Body, maxAdminBody))
 		return answer{}, control.Silence
 	}

@@ -118,7 +118,8 @@ func TestAdmin_SubscriptionCRUD(t *testing.T) {
 		w.createQueue(a, "audit", nil)
 		given := admin.SubscriptionProperties{
 			LockDuration: new("PT5M"), RequiresSession: new(false), DefaultMessageTimeToLive: new("PT1S"), DeadLetteringOnMessageExpiration: new(true),
-			EnableDeadLetteringOnFilterEvaluationExceptions: new(false), MaxDeliveryCount: new(int32(1)), Status: new(admin.EntityStatusActive), // Active is the default Status, used because this SDK does not send that field
+			// This SDK does not send Status, so the test must use the default, Active.
+			EnableDeadLetteringOnFilterEvaluationExceptions: new(false), MaxDeliveryCount: new(int32(1)), Status: new(admin.EntityStatusActive),
 			AutoDeleteOnIdle: new("PT5M"), ForwardTo: new("https://localhost/audit"), ForwardDeadLetteredMessagesTo: new("Events"),
 			EnableBatchedOperations: new(false), UserMetadata: new("meta"),
 		}

@@ -79,7 +79,8 @@ func TestUpdate_ReleasesSessionBeforeDetach(t *testing.T) {
 		w.sendSteps("a/1")
 		r := w.accept(w.client("worker-1"), "a")
 		w.must(w.update(w.management(), "steps", 7))
-		for range 2 { // the SDK reattaches to the same session automatically
+		// The update has detached the receiver. These calls succeed because the SDK reattaches to the same session.
+		for range 2 {
 			state, err := r.GetSessionState(w.ctx, nil)
 			w.must(err)
 			if state != nil {

@@ -24,7 +24,8 @@ const (
 	// maxRequests limits the pending $cbs and $management requests of one connection.
 	maxRequests = 1000
 
-	// idleTimeout is the AMQP idle timeout that Azure announces. Clients send a frame within half of it.
+	// idleTimeout is the AMQP idle timeout that Azure announces. To keep a connection open, clients send a frame at
+	// least every idleTimeout/2.
 	idleTimeout = 4 * time.Minute
 )
 
@@ -54,11 +55,12 @@ type connection struct {
 
 var _ amqp.Handler = (*connection)(nil)
 
-// incoming is a link handler that gets the client's messages. outgoing is one that is notified of new link credit.
+// A link's handler (amqp.Link.Data) may implement these interfaces. An incoming handler gets the client's messages. An
+// outgoing handler is notified when the client grants link credit.
 type (
 	incoming interface{ transfer(*amqp.Delivery) }
 	outgoing interface{ credit() }
-	// settled is an outgoing link whose messages the client settles.
+	// settled is the handler of an outgoing link that is also notified when the client settles a message.
 	settled interface {
 		disposition(*amqp.Delivery, amqp.State, bool)
 	}

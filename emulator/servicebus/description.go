@@ -52,8 +52,10 @@ var sizes = map[string][]int64{
 
 // examination validates an entity description, fills in Azure's defaults, and collects the validation errors.
 type examination struct {
-	tier     string
-	kept     map[string]*string // current durations, which an update may retain even if below the minimum
+	tier string
+	// kept has the entity's durations before an update, by property name. A duration that the update leaves unchanged
+	// is accepted even if it is below the minimum.
+	kept     map[string]*string
 	mistakes []error
 }
 

@@ -21,8 +21,8 @@ const (
 	condTimeout         = amqp.Symbol("com.microsoft:timeout")
 )
 
-// lockLostText is Azure's description of a lost lock. Clients compare it, so it replaces the broker's error
-// text.
+// lockLostText is Azure's description of a lost lock. Clients check for this exact text, so the emulator sends it
+// instead of the text of broker.ErrLockLost.
 const lockLostText = "The lock supplied is invalid. Either the lock expired, or the message has already been removed from the queue."
 
 // refusal maps an error to its AMQP condition and its $management status code.
@@ -32,10 +32,11 @@ type refusal struct {
 	status    int32
 }
 
-// refusals maps errors to AMQP conditions and status codes. The first match wins. Except for throttling, every
-// condition is one that clients do not retry, because resending an invalid message cannot succeed. Unsupported features
-// use amqp:not-allowed, because azservicebus does not know amqp:not-implemented. If a settlement is rejected with an
-// unknown condition, azservicebus retries it, finds the delivery already settled, and wrongly reports success.
+// refusals maps errors to AMQP conditions and status codes. The first match wins. Resending an invalid message cannot
+// succeed, so every condition except throttling is one that clients do not retry.
+//
+// Unsupported features use amqp:not-allowed, because azservicebus does not know amqp:not-implemented. It would retry a
+// settlement that fails with that condition, find the delivery already settled, and wrongly report success.
 var refusals = []refusal{
 	{broker.ErrLockLost, condLockLost, http.StatusGone},
 	{broker.ErrSessionLockLost, condSessionLockLost, http.StatusGone},

@@ -89,7 +89,8 @@ func TestRule_FiltersMessages(t *testing.T) {
 	})
 }
 
-// .NET clients send TimeSpan and DateTimeOffset values as ticks, whose range far exceeds Go's int64 nanoseconds.
+// A filter can compare .NET's TimeSpan and DateTimeOffset values. Clients send them as ticks of 100 ns, so the extreme
+// values here would overflow Go's int64 nanoseconds.
 func TestRule_ComparesDotNetTimes(t *testing.T) {
 	const second, hour, since1970 = int64(1e7), int64(36e9), int64(621355968000000000)
 	span := func(ticks int64) wire.Described {

@@ -176,7 +176,7 @@ func TestFault_DroppedDelivery(t *testing.T) {
 		expires bool // redelivery waits for the lock to expire
 		count   uint32
 	}{
-		{"before", false, 1}, // not delivered: available immediately, and not counted
+		{"before", false, 1}, // the message is available again at once, and its delivery count does not rise
 		{"after", true, 2},   // locked, and its delivery count rises, but the client never receives it
 	} {
 		t.Run(row.when, func(t *testing.T) {

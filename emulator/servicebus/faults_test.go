@@ -24,7 +24,7 @@ type fault struct {
 	Name    string
 	Rule    json.RawMessage // request body for /control/rules
 	Does    string          // "send", "complete", "renew", "peek" or "create"
-	Release string          // release action, if the rule is a hold
+	Release string          // if Rule blocks the operation ("hold"), the action that unblocks it, such as "go"
 
 	Sees        string // substring of the client's error; empty for success
 	Enqueued    int    // number of times that the message is enqueued
@@ -177,7 +177,8 @@ func TestFault_ClockJumpIsolationAndLostSessionLock(t *testing.T) {
 			r := w.accept(w.client("worker-1"), "a")
 			w.receive(r)
 			w.arm("lost", "renew-session-lock", func(r *control.Rule) { r.Do, r.Nth = "lose-lock", 1 })
-			w.must(r.RenewSessionLock(w.ctx, nil)) // the SDK silently accepts the session again
+			// The renewal reports no error, because the SDK reacts to the lost lock by accepting the session again.
+			w.must(r.RenewSessionLock(w.ctx, nil))
 			if m := w.receive(r); m.DeliveryCount != 2 {
 				t.Errorf("delivery %d, want 2", m.DeliveryCount)
 			}

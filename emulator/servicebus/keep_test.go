@@ -89,7 +89,8 @@ func TestJournal_ResponseWaitsForCommit(t *testing.T) {
 	})
 }
 
-// A message is not sent to its receiver until the delivery is persisted, because a restart would undo it (broker/B16).
+// The broker persists a delivery before it sends the message to the receiver. Otherwise a restart could undo a delivery
+// that the receiver has already seen (broker/B16).
 func TestJournal_DeliveryWaitsForCommit(t *testing.T) {
 	for name, mode := range map[string]azservicebus.ReceiveMode{"locked": azservicebus.ReceiveModePeekLock, "deleted": azservicebus.ReceiveModeReceiveAndDelete} {
 		t.Run(name, func(t *testing.T) {
@@ -132,7 +133,7 @@ func TestJournal_DrainWaitsForDeliveries(t *testing.T) {
 		if !isTold() {
 			t.Error("the drain was not answered")
 		}
-		w.must(r.IssueCredit(2)) // go-amqp resets its credit after a drain
+		w.must(r.IssueCredit(2)) // issue credit again, because go-amqp resets its credit after a drain
 		for _, id := range []string{"a", "b"} {
 			m, err := r.Receive(w.ctx, nil)
 			w.must(err)

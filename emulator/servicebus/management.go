@@ -53,7 +53,7 @@ type plan struct {
 	run  func() reply
 	lose func() // expires the request's lock for a lose-lock fault; nil if it uses no lock
 
-	credits int // throttling cost, excluding returned messages
+	credits int // the request's own cost in throttling credits; each returned message costs one more
 }
 
 func (n *management) transfer(d *amqp.Delivery) {
@@ -101,8 +101,8 @@ func (n *management) plan(r *request) (plan, error) {
 	return read.onEntity(n, body)
 }
 
-// reading holds the access right that a $management operation requires, and the operation's parser. The parser is in
-// onQueue if the operation is invalid on a topic, and in onEntity otherwise.
+// reading holds the access right that a $management operation requires, and the operation's parser. Only one parser is
+// set: onEntity if the operation also works on a topic, or onQueue if it needs a queue or subscription.
 type reading struct {
 	right    Rights
 	onEntity func(*management, amqp.Map) (plan, error)

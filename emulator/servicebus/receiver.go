@@ -112,7 +112,8 @@ func (r *receiver) close() {
 	}
 }
 
-// credit is called when the client updates its link credit, or when a full write queue has room again.
+// credit wakes the receiver, because the link may be able to send again. It is called when the client updates its link
+// credit, or when a full write queue has room again.
 func (r *receiver) credit() {
 	r.swallowed.Store(0)
 	r.signal()
@@ -125,7 +126,7 @@ func (r *receiver) signal() {
 	}
 }
 
-// run delivers messages until the link closes. Their locks outlive the link.
+// run delivers messages until the link closes. Closing the link does not release message locks.
 func (r *receiver) run() {
 	defer r.close()
 	for {
@@ -241,8 +242,8 @@ func (r *receiver) begin(reservation broker.Reservation) {
 		link: r.link,
 		apply: func() func() {
 			d := reservation.Begin()
-			// reservation.Begin has recorded the delivery in the broker. The returned function sends it, unless a
-			// fault rule with When "after" intervenes. In that case the delivery uses no link credit.
+			// reservation.Begin has recorded the delivery in the broker, and the returned function sends it. A fault
+			// rule with When "after" may prevent the send, which leaves the link's credit unchanged.
 			return func() {
 				if d != nil {
 					r.send(d)

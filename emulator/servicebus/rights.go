@@ -32,7 +32,8 @@ func (r Rights) String() string {
 	return fmt.Sprintf("Rights(%d)", uint8(r))
 }
 
-// named returns the right to name in an authorization error. If either Send or Listen would do, it is Listen.
+// named returns the single right that an authorization error reports as missing. For an operation that accepts either
+// Send or Listen, that is Listen.
 func (r Rights) named() Rights {
 	if r == Send|Listen {
 		return Listen

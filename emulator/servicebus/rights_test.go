@@ -158,7 +158,7 @@ func TestAuth_TokenExpiryDetachesLink(t *testing.T) {
 		if after := time.Since(start); after != 5*time.Minute {
 			t.Errorf("ended after %v, want 5m", after)
 		}
-		// The connection has no other token, so it is closed next.
+		// The connection now has no valid token, so the server closes it 20 seconds later.
 		w.wantCondition(p.closed(), amqp.ErrCondConnectionForced, "no valid token")
 		if after := time.Since(start); after != 5*time.Minute+20*time.Second {
 			t.Errorf("closed after %v, want 5m20s", after)

@@ -9,8 +9,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// The Go SDK prefers the x-opt-lock-token annotation, which would hide a delivery tag with the wrong byte order.
-// Other clients use only the tag.
+// Some clients read the lock token only from the delivery tag. The Go SDK prefers the x-opt-lock-token annotation, and
+// would not notice a tag with the wrong byte order. So the test decodes the tag itself.
 func TestLock_DeliveryTagIsTokenAsGuid(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
@@ -83,8 +83,8 @@ func TestAttach_AnnouncesMaxMessageSize(t *testing.T) {
 	})
 }
 
-// The SDK authorises each entity with a put-token request in a new AMQP session. It ends that session without
-// detaching the $cbs links.
+// The SDK authorises each entity with a put-token request in a new AMQP session. It ends that session without detaching
+// the $cbs links. The emulator must accept that without a delay or a new connection.
 func TestCBS_OneConnectionAuthorizesManyEntities(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")

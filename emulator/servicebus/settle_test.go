@@ -104,7 +104,9 @@ func TestRelease_PreservesCountAndOrder(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 		w.send("tasks", "b", "c")
 		var last uint64
-		for range 9 { // each message that the SDK releases uses one of the link's nine remaining credits
+		// The link receives the new messages, and the SDK releases them. That repeats until the nine credits are used
+		// up.
+		for range 9 {
 			e, err := w.hub.WaitEvent(w.ctx, last, func(e control.Event) bool { return e.Disposition == "released" })
 			w.must(err)
 			last = e.Seq

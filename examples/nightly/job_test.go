@@ -14,8 +14,8 @@ import (
 func TestNightly_RunsEachNightOnce(t *testing.T) {
 	for name, test := range map[string]struct {
 		now time.Time
-		// days lists four nights. The first is already overdue at the start, the API rejects the second night's report,
-		// and the job stops before the fourth.
+		// days lists four nights. The first night's report is already overdue when the job starts. The second night's
+		// report is rejected by the API. The job stops before the fourth night.
 		days     []string
 		timesUTC []string
 	}{

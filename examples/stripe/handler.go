@@ -29,9 +29,9 @@ type payment struct {
 func (p payment) ResultRef() string { return p.ID }
 
 func register(w *oneeffect.Worker, secretKey string) {
-	// The SDK retries twice by default, after a network error or a lock timeout. That is safe here,
-	// because it repeats the task's key and the worker's client sees every request. In an
-	// AtMostOnce handler, set MaxNetworkRetries to 0.
+	// The SDK retries twice by default, after a network error or Stripe's lock timeout. That is safe here: each retry
+	// has the same idempotency key, and the worker sees every request through w.HTTPClient. In an AtMostOnce handler,
+	// set MaxNetworkRetries to 0.
 	sdk := stripe.NewClient(secretKey, stripe.WithBackends(stripe.NewBackendsWithConfig(&stripe.BackendConfig{
 		HTTPClient:    w.HTTPClient(),
 		LeveledLogger: &stripe.LeveledLogger{Level: stripe.LevelNull}, // the SDK's log would quote undecodable responses
@@ -59,7 +59,8 @@ func register(w *oneeffect.Worker, secretKey string) {
 func classify(err error) error {
 	if e, ok := errors.AsType[*stripe.Error](err); ok {
 		summary := fmt.Errorf("stripe: %s %s (request %s)", e.Type, e.Code, e.RequestID)
-		// The worker needs the headers for Retry-After, and to recognise a response that Stripe stored under the key.
+		// The worker reads the headers Retry-After and Idempotent-Replayed. The latter marks a stored response, which
+		// Stripe has returned again because the idempotency key was repeated.
 		return oneeffect.FromStatus(e.HTTPStatusCode, e.LastResponse.Header, summary)
 	}
 	if noResponse, ok := errors.AsType[*url.Error](err); ok {

@@ -14,7 +14,7 @@ const day = 24 * time.Hour
 
 type (
 	subscription struct {
-		ID       string `json:"id"` // unique among all customers
+		ID       string `json:"id"` // unique even across customers, because it identifies the task
 		Customer string `json:"customer"`
 		Cents    int64  `json:"cents"`
 		Month    int    `json:"month"` // the month to charge, counted from 1
@@ -31,7 +31,7 @@ func consumeSubscriptions(cfg oneeffect.Config) oneeffect.Config {
 
 func register(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "Subscribed", bill) }
 
-// bill runs one month of a subscription. A cancellation is a result, and not an error.
+// bill runs one month of a subscription. If the customer cancels, the task completes instead of failing.
 func bill(wf *oneeffect.Workflow[subscription]) (string, error) {
 	s := wf.Payload
 	charge, err := oneeffect.RunStep(wf, "charge", oneeffect.Idempotent(day), post("CHARGES_URL", s))

@@ -15,7 +15,7 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// noTypes is the warning for an API version that is newer than the compiler.
+// noTypes is the warning that the Bicep compiler has no resource types for an API version newer than itself.
 const noTypes = "BCP081"
 
 var diagnostic = regexp.MustCompile(`(?m)^(.+)\((\d+),\d+\) : (?:Error|Warning) (.*)$`)
@@ -60,8 +60,8 @@ func (r *report) bicep(ctx context.Context, _ io.Writer) error {
 
 var finding = regexp.MustCompile(`(?m)^(.+\.bicep)(?::\d+:\d+:|\(\d+,\d+\) :) (.*)$`)
 
-// secondChecker runs the additional Bicep checker that BICEPCHECK names, such as one that knows newer resource
-// types. It ignores findings that the checker has no types for an API version.
+// secondChecker runs the additional Bicep checker that BICEPCHECK names, such as one that knows newer resource types.
+// It ignores "no types" findings, which mean only that the checker does not know an API version.
 func (r *report) secondChecker(ctx context.Context, checker string, files []string) error {
 	output, err := exec.CommandContext(ctx, checker, files...).CombinedOutput()
 	found := finding.FindAllStringSubmatch(string(output), -1)

@@ -32,7 +32,8 @@ func TestContract_DeploymentsWork(t *testing.T) {
 	}
 	project, goWorker := initWorker(t)
 	cluster := fullStackOnAKS(t)
-	var running sync.WaitGroup // the subtests mostly wait, and t.Parallel would run only one per CPU
+	// The subtests mostly wait, so run them all at once. t.Parallel would run only one per CPU.
+	var running sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
 		"full stack on Container Apps": func(t *testing.T) {
 			newSite(t, containerApps(t, fullStack(t, map[string]string{"ONEEFFECT_NOTIFICATIONS": "true"}))).playEveryIncident()
@@ -176,9 +177,11 @@ func (s *site) playEveryIncident() {
 	const count = `{"specversion":"1.0","id":"1","source":"/stock","type":"StockCounted","data":{"eventKey":"inventory:A:1","sku":"A","version":1,"stock":9}}`
 	s.run("oneeffect", "send", "reservations", count, count)
 
-	// No worker is running yet, so the reconciler of a second orchestrator resends the task.
+	// Cause a resend. No worker is running yet, so this task is overdue after the clock jump. A second orchestrator
+	// then starts, and its reconciler resends the task.
 	s.submit("resent", "customer.create", "{}")
-	s.awaitAnswer(s.url("control")+"/control/events?after=0", "", `"key":"resent","operation":"patch"`) // Wait for the patch of the execution. It resets the execution's age, so it must precede the clock jump.
+	// Wait until the orchestrator has patched the execution. A patch after the jump would reset the execution's age.
+	s.awaitAnswer(s.url("control")+"/control/events?after=0", "", `"key":"resent","operation":"patch"`)
 	s.control("clock", `{"jump":"20m"}`)
 	s.start("orchestrator-2", "orchestrator")
 	s.await(func() error { return s.missing(`traces | where message == "task resent"`) })
@@ -282,8 +285,8 @@ func (s *site) missing(queries ...string) error {
 	return nil
 }
 
-// awaitOneDeadLetter checks that the rows of the dead-letter counter add up to 1. The alerts add up rows, so
-// the counter must be exported as deltas.
+// awaitOneDeadLetter checks that the exported values of the dead-letter counter add up to 1. The alerts add up these
+// values too, so each export must contain only the increase since the previous export (a delta).
 func (s *site) awaitOneDeadLetter(reason string) {
 	s.t.Helper()
 	s.await(func() error {

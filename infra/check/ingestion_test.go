@@ -142,9 +142,9 @@ func (m meter) watchIdle() watch {
 
 func seriesOf(r otel.Record) string { return fmt.Sprint(r.Role, r.Name, r.Fields) }
 
-// busy returns the telemetry of a service under load: the records of the idle period, plus the later records of
-// each metric series with at least as many events as there were tasks. That excludes chance events, such as a
-// write conflict.
+// busy returns the telemetry of a service under load: the records of the idle period, plus the later metric records. It
+// leaves out the later records of a series that counted fewer events than there were tasks. Such a series counts
+// something that happens only by chance, such as a write conflict.
 func (w watch) busy() []otel.Record {
 	later, events := w.telemetry.Records()[w.next:], map[string]float64{}
 	for _, r := range later {

@@ -44,7 +44,7 @@ func (p program) command(ctx context.Context, args ...string) (*exec.Cmd, error)
 	installing.Lock()
 	defer installing.Unlock()
 	prefix := filepath.Join(cache, "oneeffect", strings.Replace(p.packages[0], "=", "-", 1))
-	installed := filepath.Join(prefix, "installed") // absent after an interrupted installation
+	installed := filepath.Join(prefix, "installed") // a marker file, created only when the installation has finished
 	if _, err := os.Stat(installed); err != nil {
 		if _, err := exec.LookPath("micromamba"); err != nil {
 			return nil, missing

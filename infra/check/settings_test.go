@@ -47,8 +47,8 @@ func TestUp_WithoutSettingsRequiresTokens(t *testing.T) {
 	expect(t, app(t, resources, "ca-orchestrator"), `ISSUER","value":"https://login.microsoftonline.com/<tenant().tenantId>/v2.0"`, `AUDIENCE","value":"unregistered"`, "!OIDC_CLIENT")
 	expect(t, encode(t, resources), "!ca-demo", "!docker.io")
 
-	// With a custom issuer, the template must not set the placeholder audience "unregistered". That issuer might
-	// issue a token for any audience, and the orchestrator would accept it.
+	// With a custom issuer, the template must not set the placeholder audience "unregistered". A caller might get a
+	// token for that audience from the custom issuer, and the orchestrator would accept the token.
 	expect(t, app(t, fullStack(t, map[string]string{"ONEEFFECT_OIDC_ISSUER": "https://issuer.example"}), "ca-orchestrator"), "https://issuer.example", "!unregistered")
 }
 

@@ -193,7 +193,8 @@ func (s *site) start(process, name string) {
 			env = append(env, cmp.Or(other, variable)+"="+value)
 		}
 	}
-	program := c.image // an absolute path is a Go worker that the test has built
+	// If the test has built its own Go worker, c.image is the absolute path of that binary.
+	program := c.image
 	if !filepath.IsAbs(program) {
 		program = built(s.t, name)
 	}

@@ -77,7 +77,7 @@ type probes struct{ Topic, Subscription, Database, Lock string }
 func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	var deployment struct {
 		constraints.Settings
-		Timing constraints.Timing // the worker's explicit durations
+		Timing constraints.Timing // the worker durations that the deployment sets; Derive computes the rest
 	}
 	s := constraints.Defaults()
 	s.Handlers = nil
@@ -86,7 +86,8 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	s.MessageIDSuffix = constraints.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
 	s.Orchestrator.Reconciler = constraints.Constant("the reconciler", true)
 	s.Orchestrator.ReconcileBudget = constraints.Constant("a round of the reconciler", orchestrator.ReconcileTimeout)
-	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.TaskLifetime) // a replay after notAfter is rejected
+	// A replay after notAfter is rejected, so the task lifetime also limits the age of a replayed task.
+	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.TaskLifetime)
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()
 	deployment.Settings = s

@@ -27,7 +27,7 @@ func (s *stub) handler() *handler.Handler {
 	h := &handler.Handler{Steps: slices.Clone(steps)}
 	for i := range h.Steps {
 		h.Steps[i].Probe = func(_ context.Context, after message.FailureClass) error {
-			if after == "" { // the health check before the first call succeeds
+			if after == "" { // no call has failed: this is the initial health check, which always passes
 				return nil
 			}
 			return s.probe
@@ -241,8 +241,8 @@ func TestBreaker_AdmitsAHealthyTaskAfterTheTrialOfAKnownPoisonTask(t *testing.T)
 		}
 		call(refused, 1, 2, 3)
 		call(applied, 100)
-		// Tasks 1 and 2 open the breaker. Task 3 has failed only before the success above. The breaker must still
-		// remember that failure, so that task 3's failed trial below does not delay task 101.
+		// Tasks 1 and 2 now open the breaker, and task 3 becomes its trial and fails. That must not hold back task 101.
+		// Task 3 has failed before, and the breaker must remember this even though task 100 succeeded in between.
 		call(refused, 1, 2, 1, 2, 1)
 		time.Sleep(2 * time.Minute)
 		call(refused, 3)

@@ -23,8 +23,9 @@ const (
 	maxSuspects = 1024
 )
 
-// breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it remembers the tasks that have
-// failed, as suspects, so that a poison task cannot block the others.
+// breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it remembers the tasks that have failed
+// (suspects). Such a task may be a poison task, which fails even if the downstream is healthy. The breaker must not let
+// it block the other tasks.
 type breaker struct {
 	step      handler.Step
 	threshold int
@@ -37,12 +38,14 @@ type breaker struct {
 	suspects map[string]bool // tasks that have failed, and have not succeeded since
 
 	openedAt   time.Time // when the breaker opened; zero while it is closed
-	epoch      int       // counts openings and closings, to recognise a call that started before the last one
+	epoch      int       // counts openings and closings, to detect that one happened during a call
 	due        time.Time // when the next trial call may start
-	suspectDue time.Time // when a task that has already failed may make the next trial call
+	suspectDue time.Time // like due, but for a task in suspects
 	trial      *permit   // the task that is testing the downstream, if any
 
-	throttledTrials int // trials in this outage that got a 429 and did not delay the next trial
+	// throttledTrials counts how often in this outage a trial got a 429, and the next trial was allowed at once. It is
+	// limited to maxTolerance.
+	throttledTrials int
 
 	// riskedAt is when a new task was last allowed to run the steps before this one while the breaker was open. Such
 	// a task runs them in order to reach this step and test its downstream.
@@ -58,10 +61,10 @@ type breaker struct {
 	outdated  bool      // another worker has succeeded since this one last failed
 	alone     bool      // this worker has failed again after another worker succeeded
 	offeredAt time.Time // when this worker last released a task so that another worker could make a trial call
-	phase     phase     // the state that wakeOnChange last saw
+	phase     phase     // the breaker's state at the last call of wakeOnChange, to detect a change
 	unshared  bool      // the breaker has opened, and its outage is not stored in Cosmos DB yet
-	// A worker reserves each trial call in the stored outage. The field reserved is the current trial's reservation.
-	// The field unused is a reservation that must be undone, because its trial made no request.
+	// Before a trial call, a worker writes a reservation to the outage in Cosmos DB. The field reserved holds the
+	// current trial's. The field unused holds a reservation that must be undone, because its trial made no request.
 	reserved, unused reservation
 
 	unchecked bool          // the health check that must precede the first call has not passed yet
@@ -73,8 +76,9 @@ func newBreaker(step handler.Step, slots int) *breaker {
 	if !step.Idempotent {
 		n = nonIdempotentThreshold
 	}
-	// Cap the threshold at the worker's concurrency, but not below 2. If every concurrent call hangs, the breaker then
-	// opens after one round of timeouts, or after two if the concurrency is 1.
+	// Cap the threshold at the number of slots, but not below 2. Otherwise a worker with few slots would be slow to
+	// notice a downstream that hangs. With the cap, the breaker opens once one call per slot has timed out (two calls,
+	// if there is only one slot).
 	return &breaker{step: step, threshold: min(n, max(slots, 2)), suspects: make(map[string]bool), unchecked: !step.Idempotent && step.Probe != nil}
 }
 
@@ -88,8 +92,8 @@ func (b *breaker) dueFor(task string) time.Time {
 	return b.due
 }
 
-// succeed records a successful call by the task, and closes the breaker. Other tasks that have failed stay in
-// b.suspects, because they may be poison tasks.
+// succeed records a successful call by the task, and closes the breaker. For an idempotent step, the other tasks that
+// have failed stay in b.suspects, because they may keep failing although the downstream is healthy.
 func (b *breaker) succeed(task string) {
 	if b.open() {
 		b.close()
@@ -124,7 +128,8 @@ func (b *breaker) close() {
 
 func (b *breaker) endTrial() { b.trial, b.reserved = nil, reservation{} }
 
-// confirm records that this worker's own request has failed while the breaker is open.
+// confirm records that this worker's own request has failed while the breaker is open. If another worker has succeeded
+// since this one last failed (b.outdated), this worker now counts as failing alone.
 func (b *breaker) confirm() { b.adopted, b.alone, b.outdated = false, b.alone || b.outdated, false }
 
 // trip opens the breaker because of this worker's own failures.
@@ -143,9 +148,10 @@ func (b *breaker) adopt(now time.Time) {
 }
 
 // risk reports whether a new task may run its earlier steps in order to reach this breaker's step and test the
-// downstream. If so, it records the time. If the downstream is still failing, that task is left half done, so the
-// interval between such tasks doubles. It grows without limit while the tasks that already wait at this step keep
-// testing the downstream. Otherwise it is capped at maxRisk.
+// downstream. If so, it records the time.
+//
+// If the downstream is still failing, that task is left half done. So the interval between such tasks doubles, up to
+// maxRisk. That cap does not apply while tasks that already wait at this step keep testing the downstream.
 func (b *breaker) risk(now time.Time) bool {
 	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
 	if now.Sub(b.testedAt) > quiet {
@@ -184,8 +190,8 @@ func (b *breaker) failTrial(now time.Time, task string) {
 		b.throttledTrials++
 		return
 	}
-	// Make tasks that have already failed wait longer for a trial than untried tasks. Their retries arrive sooner, so
-	// they would otherwise make most of the trial calls.
+	// Give tasks that have not failed yet (b.due) an earlier trial than those that have (b.suspectDue). A failed task's
+	// retry arrives sooner, so failed tasks would otherwise make most of the trial calls.
 	b.due, b.suspectDue = b.suspectDue, b.suspectDue.Add(min(now.Sub(b.openedAt), maxDeferral-maxTrial))
 }
 
@@ -195,7 +201,8 @@ func (b *breaker) suspect(task string) (known bool) {
 	b.several = b.several || task != b.first
 	known = b.suspects[task]
 	if !known && len(b.suspects) >= maxSuspects {
-		clear(b.suspects) // Nothing else removes the tasks that finish on another worker or fail for good, so empty the full map.
+		// The map is full, so empty it. Nothing else removes tasks that finish on another worker or fail for good.
+		clear(b.suspects)
 	}
 	b.suspects[task] = true
 	return known
@@ -221,8 +228,9 @@ func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 }
 
 // excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against the
-// task's limit of tries. Gateway errors (502, 503 or 504) of a single task do not open the breaker. But after enough
-// consecutive failures they still count as an outage, because no other call has succeeded in between.
+// task's limit of tries. That can be so even while the breaker is closed. For example, one task that keeps getting 502,
+// 503 or 504 does not open the breaker. Its failures are excused once enough calls have failed in a row, because no
+// call has shown that the downstream works.
 func (b *breaker) excuses(class message.FailureClass) bool {
 	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
 }

@@ -29,11 +29,11 @@ var throttleKey = outageKey{state: typestate.Throttled}
 
 func (b *breaker) key() outageKey { return outageKey{typestate.Open, b.step.Name} }
 
-// outage is a worker's record in Cosmos DB of an open breaker or a Retry-After, with its times converted to this
-// process's clock.
+// outage is an open circuit breaker or a Retry-After that some worker has stored in Cosmos DB. Its times are converted
+// to this process's clock.
 type outage struct {
 	typestate.Outage
-	seenAt  time.Time // when this worker first read it
+	seenAt  time.Time // when this worker first read the outage
 	ignored bool      // this worker's latest request since seenAt has succeeded
 	refuted bool      // a call, not just a poll, has succeeded since seenAt, so the stored outage is to be removed
 }
@@ -113,7 +113,9 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	}
 	for _, b := range t.breakers {
 		if b.open() && before[b.key()] != nil && t.outages[b.key()] == nil {
-			b.postpone(now) // the stored outage is gone, so another worker's call has succeeded: allow a trial now
+			// The stored outage is gone, which means that another worker's call has succeeded. Make the next trial due
+			// now.
+			b.postpone(now)
 			b.outdated = true
 		}
 	}
@@ -121,8 +123,8 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	t.serveQueue()
 }
 
-// rank returns how promising a trial call by the task is: the lower the rank, the more likely the call is to
-// succeed. A trial never has to wait because of a less promising trial.
+// rank returns the priority of a trial call by the task. A lower rank means that the call is more likely to succeed. A
+// trial delays only later trials of the same or a higher rank; see spendTrial.
 func (b *breaker) rank(task string) int {
 	switch {
 	case b.step.Idempotent && b.suspects[task]:
@@ -215,15 +217,16 @@ func (l *outageList) extendThrottle(t *taskType, until time.Time) {
 	if o == nil {
 		o = l.add(t, throttleKey, message.FailureThrottled)
 	}
-	o.Until, o.Only = until.Add(time.Second), l.c.process // add a second, because l.now is rounded down
+	// The caller computed "until" from l.now, which is rounded down. Add a second so that the wait cannot end early.
+	o.Until, o.Only = until.Add(time.Second), l.c.process
 }
 
 // spendTrial records a trial call in the stored outage. Trials are ranked: the lower the rank, the more likely the
 // trial is to succeed. o.Trials holds the earliest time of the next trial for each rank.
 //
-// spendTrial postpones that time by one interval, for the given rank and every higher rank. If several workers share
-// the outage, the interval is added even to a time that is still in the future. A trial thus also uses up one turn of
-// each higher rank, so that all ranks together make only one trial per interval.
+// spendTrial postpones that time for the given rank and every higher rank. The new time is one interval from now. If
+// several workers share the outage and the old time is still in the future, the interval is added to the old time
+// instead. The delays then accumulate, so that all ranks together make only one trial per interval.
 func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	if o.Only != l.c.process {
 		o.Only = ""
@@ -273,7 +276,8 @@ func (p *permit) reserveTrials(ctx context.Context) hold {
 		}
 	})
 	if wait > 0 {
-		return hold{reason: ReasonOpen} // no minimum wait, because another worker's trial may succeed at any moment
+		// Do not tell the task to wait that long, because another worker's trial may end the outage at any moment.
+		return hold{reason: ReasonOpen}
 	}
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()

@@ -113,7 +113,8 @@ func TestOutage_FailsTasksAtTheirDeadline(t *testing.T) {
 			w.must(sender.Send(t.Context(), m))
 		}
 		w.worker(healthy + nonIdempotent)
-		time.Sleep(8 * time.Second) // the postponed tasks are redelivered when the breaker's first trial is due
+		// Wait for the postponed tasks to be redelivered, which happens when the circuit breaker's first trial is due.
+		time.Sleep(8 * time.Second)
 		if dead := w.deadLetters(); len(dead) != 30 || dead[29].Reason != message.DeadlinePassed || w.callsBetween(time.Second, time.Hour) != 1 {
 			t.Errorf("%d dead letters after %d calls", len(dead), w.callsBetween(0, time.Hour))
 		}

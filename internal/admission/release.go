@@ -15,9 +15,9 @@ import (
 // give them a task while this worker keeps receiving.
 func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
 
-// Postpone adjusts the settlement of a task that will be retried. It sets s.Yield if another worker should get
-// the task. While a breaker is open, it also sets s.Wake, so that a task that waits with its message locked
-// continues when the breaker changes.
+// Postpone adjusts the settlement of a task that will be retried. It sets s.Yield if another worker should get the
+// task. While a circuit breaker is open, it also sets the channel s.Wake. If the task waits with its message locked,
+// that channel ends the wait when the breaker's state changes, for example when it closes.
 func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement {
 	s.Yield = s.Yield || p.releases(ctx)
 	p.c.mu.Lock()
@@ -28,8 +28,8 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	return s
 }
 
-// releases reports whether the task should go to another worker, because the fault seems to be local: this worker
-// has failed again after another worker's call succeeded.
+// releases reports whether the task should go to another worker, because only this worker seems to have a fault. The
+// sign of that is a call that still fails here after another worker's call has succeeded.
 func (p *permit) releases(ctx context.Context) bool {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -38,9 +38,9 @@ func (p *permit) releases(ctx context.Context) bool {
 	return alone && (!p.inPlace || p.releasable && p.hasPeers(ctx))
 }
 
-// offers reports whether the task should go to another worker, so that that worker can make a trial call. The
-// other workers may have no task to test the downstream with, because this worker keeps all the messages locked
-// while they wait.
+// offers reports whether to return the task to the queue, so that another worker can use it for a trial call. Otherwise
+// the other workers might have no task to test the downstream with, because this worker keeps the messages of its
+// waiting tasks locked.
 func (p *permit) offers(ctx context.Context) bool {
 	if !p.inPlace || !p.offerable {
 		return false
@@ -58,8 +58,8 @@ func (p *permit) offers(ctx context.Context) bool {
 }
 
 // untested returns a breaker whose downstream another worker should test now, or nil. The breaker must be open because
-// of this worker's own failures. Its stored outage record (b.shared) must also show that a worker without failures may
-// now make a trial call. The caller holds c.mu.
+// of this worker's own failures. The outage's record in Cosmos DB (b.shared) says when a worker that has had no failed
+// call may make the next trial. That time must have come. The caller holds c.mu.
 func (t *taskType) untested() *breaker {
 	now := time.Now()
 	for _, b := range t.breakers {
@@ -70,16 +70,16 @@ func (t *taskType) untested() *breaker {
 	return nil
 }
 
-// nextOffer returns when this worker may again return a task to the queue, so that another worker can test whether
-// the downstream has recovered. The intervals grow, but restart when a new worker registers: Service Bus may
-// deliver the task to any worker, so reaching the new worker can take several tries.
+// nextOffer returns when this worker may again return a task to the queue, so that another worker can test whether the
+// downstream has recovered. The intervals grow, but become short again when a new worker registers. Service Bus may
+// deliver a returned task to any worker, so it can take several offers until the new worker gets a task.
 func (t *taskType) nextOffer(b *breaker) time.Time {
 	return b.offeredAt.Add(trialInterval(b.offeredAt.Sub(message.Latest(b.openedAt, t.joinedAt)), true))
 }
 
-// hasPeers reports whether another live worker has a handler for the type. If there are more such workers than
-// before, it wakes the tasks that wait with their messages locked. The caller holds c.mu, which is released
-// meanwhile.
+// hasPeers reports whether another live worker has a handler for the type. If the number of such workers has grown
+// since the last check, it wakes the tasks that wait with their messages locked. The caller holds c.mu. hasPeers
+// unlocks c.mu while it counts the workers.
 func (t *taskType) hasPeers(ctx context.Context) bool {
 	t.c.mu.Unlock()
 	having, _ := t.c.options.Peers(ctx, t.name)
@@ -93,8 +93,9 @@ func (t *taskType) hasPeers(ctx context.Context) bool {
 }
 
 // reviewWaiting helps a new worker to get a task. While this worker's calls fail, its tasks may wait with their
-// messages locked, so no other worker can receive them. For a minute after a new worker has registered, reviewWaiting
-// wakes these tasks whenever one of them is due to be returned to the queue (see permit.offers).
+// messages locked, so no other worker can receive them. reviewWaiting wakes these tasks when another worker may make a
+// trial call, so that permit.offers can return a task to the queue. It does so only for a minute after a new worker has
+// registered.
 func (c *Controller) reviewWaiting(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,9 +111,9 @@ func (c *Controller) reviewWaiting(ctx context.Context) error {
 // phase is the part of a breaker's state whose change must wake the tasks that wait for the breaker.
 type phase struct{ open, outdated, alone bool }
 
-// wakeOnChange wakes the tasks that wait with their messages locked, if the open breaker b has changed. It may have
-// closed, another worker may have succeeded (b.outdated), or this worker may have failed again after that (b.alone).
-// The caller holds c.mu.
+// wakeOnChange wakes the tasks that wait with their messages locked, if the breaker b was open and its phase has
+// changed. The phase changes when b closes, when another worker's call succeeds (b.outdated), and when a call still
+// fails here after that success (b.alone). The caller holds c.mu.
 func (t *taskType) wakeOnChange(b *breaker) {
 	before := b.phase
 	if b.phase = (phase{b.open(), b.outdated, b.alone}); before.open && b.phase != before {

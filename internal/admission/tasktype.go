@@ -40,7 +40,7 @@ const (
 	pausedSpacing = 10 * time.Millisecond
 )
 
-// taskType is the admission state of one task type.
+// taskType holds what decides whether a task of one type may start, such as its pause, circuit breakers and limits.
 type taskType struct {
 	c        *Controller
 	name     string
@@ -50,7 +50,7 @@ type taskType struct {
 	limiter
 
 	pause      typestate.Pause
-	pausedAt   time.Time // zero unless paused
+	pausedAt   time.Time // when this worker noticed the pause; zero if the type is not paused
 	nextReturn time.Time // when the last task that was postponed by a pause is delivered again
 
 	deadlineLength time.Duration // the length of the new deadline that tasks get when the type is resumed
@@ -59,7 +59,7 @@ type taskType struct {
 	outages  map[outageKey]*outage // the stored outages, which all workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced to wake the tasks that wait for a circuit breaker
-	keepsTasks   bool          // tasks have waited for a breaker with their messages locked
+	keepsTasks   bool          // a task has waited in place (its message locked) for an open circuit breaker
 	workers      int           // the last count of the live workers that handle this type
 	joinedAt     time.Time     // when the number of live workers last increased
 

@@ -8,9 +8,10 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// maxGroups limits the breakers of one workflow type, whose step names may be any text. Each group of steps
-// (handler.Step.Group) has a breaker, and the groups beyond the limit share one, named otherGroups. Steps that
-// send messages are counted separately, so that many destinations cannot force the other steps to share a breaker.
+// maxGroups limits the circuit breakers of one workflow type, because a workflow may use any number of step names. Each
+// group of steps, such as "reserve:1" and "reserve:2" (handler.Step.Group), has one breaker. Groups beyond the limit
+// share a breaker named otherGroups. Steps that send messages are counted separately, so that many destinations cannot
+// force the other steps to share a breaker.
 const (
 	maxGroups   = 64
 	otherGroups = "(other)"
@@ -20,7 +21,7 @@ const (
 // first use. The caller holds c.mu.
 func (t *taskType) breakerOf(step handler.Step) *breaker {
 	name, sends := step.Group(), step.Entity != ""
-	// Count only the breakers of the same kind: steps that send a Service Bus message have a limit of their own.
+	// maxGroups applies separately to steps that send a message and to other steps, so count only this step's kind.
 	groups, last := 0, (*breaker)(nil)
 	for _, b := range t.breakers {
 		if b.step.Name == name {

@@ -4,9 +4,9 @@
 // link. The filter replaces each such value on the way in with a stand-in: a string that contains the value's
 // encoding. It restores the value on the way out. Other messages pass unchanged.
 //
-// The filter also hides two things from the SDK: three error conditions that make it loop, and a link's size limit
-// for batches. It reports message releases that fail, and turns an abandon into a release on request. See package
-// amqpvalue and docs/internals/adr/amqp-filter.md.
+// The filter also hides two things from the SDK: three error conditions that make it loop, and a link's size limit for
+// batches. On request, it turns an abandon into an AMQP release, which gives the message back without raising its
+// delivery count. It also reports releases that fail. See package amqpvalue and docs/internals/adr/amqp-filter.md.
 package amqpfilter
 
 import "net"
@@ -29,8 +29,8 @@ type conn struct {
 	readErr error  // returned by Read after the last unread byte
 }
 
-// Read reads from the network at most once, because go-amqp renews its idle deadline between two
-// reads. It therefore returns 0, nil while a message is incomplete.
+// Read reads from the network at most once, and returns 0, nil if a message is still incomplete. go-amqp renews its
+// idle deadline only between calls of Read, so waiting here for the whole message could exceed that deadline.
 func (c *conn) Read(p []byte) (n int, err error) {
 	if len(c.unread) == 0 {
 		n, c.readErr = c.Conn.Read(p)

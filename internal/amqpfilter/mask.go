@@ -21,8 +21,8 @@ var masked = map[string]string{
 	"com.microsoft:operation-cancelled": "com.microsoft:operation-Cancelled",
 }
 
-// mask respells the AMQP error condition when the broker closes a connection, a session or a receiving link,
-// so that the SDK does not enter a busy loop. A rejected attach and a rejected operation keep their conditions.
+// mask respells the AMQP error condition when the broker closes a connection, a session or a receiving link, so that
+// the SDK does not enter a busy loop. It changes nothing if the broker only rejects an attach or an operation.
 type mask struct {
 	// receivers has the handle of each receiving link that the broker has accepted, by channel. One handle per channel
 	// is enough, because the SDK opens one receiving link per AMQP session.

@@ -13,7 +13,9 @@ import (
 func TestMask_ChangesOnlyTheConditionOfWhatHasClosed(t *testing.T) {
 	const busy, timeout, cancelled = "com.microsoft:server-busy", "com.microsoft:timeout", "com.microsoft:operation-cancelled"
 	sends, receives, source := av.Value{av.False}, av.Value{av.True}, unhex("00 5328 45")
-	failure := func(condition string) av.Value { // the error's description also names an error condition, and must stay unchanged
+	// failure builds an AMQP error. Its description is always the text of busy, to check that the mask changes only the
+	// condition field.
+	failure := func(condition string) av.Value {
 		return slices.Concat(unhex("00 531d"), listOf(av.Variable(av.Symbol8, []byte(condition)), str(busy)))
 	}
 	attachOf := func(channel, handle byte, role, source av.Value) []byte {

@@ -83,9 +83,9 @@ func restoreTransfer(format uint64, message []byte) []byte {
 	})
 }
 
-// restoreRequest restores the AMQP values in a management request's body that the filter had replaced with
-// strings (stand-ins). The session id must stay as it is, even if it looks like a stand-in: it comes from an
-// attach frame, in which the filter replaces no values.
+// restoreRequest restores the AMQP values in a management request's body that the filter had replaced with strings
+// (stand-ins). The session id must stay as it is, even if it looks like a stand-in: it comes from an attach frame, in
+// which the filter replaces no values. So the id is escaped first, and restore only undoes that.
 func restoreRequest(body av.Value) av.Value {
 	body = or(rewriteEntry(body, "session-id", func(id av.Value) av.Value { return escape(id, 1) }), body)
 	restored := restore(body, 0)
@@ -114,9 +114,9 @@ func rewriteSections(message []byte, change func(section) av.Value) (rewritten [
 	return append(rewritten, message[copied:]...)
 }
 
-// isManagement reports whether a message is a management request or response, which has one of the named application
-// properties. A producer's message may have such a property too, but is recognised by the annotation
-// x-opt-sequence-number, which Service Bus adds.
+// isManagement reports whether a message is a management request or response. Those have one of the named application
+// properties. A producer may use the same names, so isManagement returns false if the message has the annotation
+// x-opt-sequence-number, which Service Bus adds to a producer's message.
 func isManagement(message []byte, names ...string) bool {
 	for len(message) > 0 {
 		var s section

@@ -195,8 +195,8 @@ func TestEscape_KeepsWhatGoAMQPEncodes(t *testing.T) {
 	}
 }
 
-// randomValue returns a random AMQP value with the given format code, which AMQP need not define. The value's size
-// fields are correct.
+// randomValue returns a random AMQP value with the given format code. The code may be one that AMQP does not define.
+// The value's size fields are correct.
 func randomValue(r *rand.Rand, code byte, depth int) av.Value {
 	if code == av.Described {
 		return slices.Concat(av.Value{code}, randomItem(r, depth), randomItem(r, depth))

@@ -64,9 +64,9 @@ var (
 	propertyFields = [][]byte{nil, binaries, texts, texts, texts, nil, texts, texts, timestamps, timestamps, texts, uints, texts}
 )
 
-// The AMQP types that the values of these properties and annotations may have. The Service Bus SDK panics on a value
-// of any other type. PropertyUndecodable allows no type, so that a producer's property of that name is not mistaken
-// for the one that this package sets.
+// The AMQP types that the values of these properties and annotations may have. The Service Bus SDK panics on a value of
+// any other type. The empty list for PropertyUndecodable makes escapeEntries always rename a producer's property of
+// that name, so that it is not mistaken for this package's own.
 var (
 	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts, PropertyUndecodable: {}}
 	typedAnnotations = map[string][]byte{
@@ -118,8 +118,8 @@ func escapeFields(list av.Value, fields [][]byte) (escaped av.Value, ok bool) {
 }
 
 // escapeEntries replaces what go-amqp cannot handle in a map whose keys must be text. The parameter "typed" lists the
-// AMQP types that are allowed for the values of certain keys. The SDK would panic on a value of another type, so its
-// key is replaced by an encoded string, which the SDK does not recognise.
+// AMQP types that are allowed for the values of certain keys. The SDK would panic on a value of another type. To hide
+// such a value from the SDK, escapeEntries renames its key to a stand-in string.
 func escapeEntries(m av.Value, typed map[string][]byte) (escaped av.Value, ok bool) {
 	if count, _ := m.Items(); count > maxCount || !m.Is(av.Map8, av.Map32) {
 		return nil, false

@@ -31,9 +31,9 @@ type stream struct {
 	rewrite func(format uint64, message []byte) []byte // returns nil to leave the message unchanged
 	inbound bool
 	mask    mask
-	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
-	// releases is an optional callback for each performative. It reports whether the performative is an abandon that
-	// must be rewritten as a release.
+	observe func(channel uint16, kind uint64, fields performativeFields) // called for each performative; may be nil
+	// releases is an optional callback for each performative. It returns true for an abandon that must be sent with the
+	// AMQP outcome "released" instead, which does not raise the delivery count.
 	releases func(channel uint16, kind uint64, fields performativeFields) bool
 
 	started bool   // the protocol header has passed
@@ -107,12 +107,12 @@ func (s *stream) filterFrame(raw []byte) {
 	switch {
 	case s.releases != nil && s.releases(channel, kind, fields):
 		changed = asReleased(list)
-	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the broker is this link's sender
+	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // a link on which the client receives
 		changed = withoutSizeLimit(list)
 	case kind == attach && s.inbound:
 		changed = withoutBatchLimit(list)
-	// A disposition that dead-letters a message can set properties. Restore any of their values that the filter had
-	// replaced with strings.
+	// A disposition that dead-letters a message can set properties. Their values may be stand-ins: strings with which
+	// the filter replaced AMQP values in a received message. Send the broker the original values.
 	case kind == disposition && !s.inbound && bytes.Contains(list, prefix):
 		changed = restore(list, 0)
 	}
@@ -124,7 +124,9 @@ func (s *stream) filterFrame(raw []byte) {
 	more := kind == transfer && fields[fieldMore].Unsigned() != 0
 
 	b := s.held[channel]
-	if b == nil && !more { // the usual case, without an allocation
+	// Usually no message on this channel is split over several frames. The frame is then passed on without an
+	// allocation.
+	if b == nil && !more {
 		if kind == transfer && !aborted {
 			if message := s.rewrite(f.format, f.payload); message != nil {
 				f.payload = message
@@ -161,9 +163,9 @@ func (s *stream) filterFrame(raw []byte) {
 	}
 }
 
-// rewriteAcross rewrites a message that is split over several transfer frames. If the message grows, the last
-// frame gets the extra bytes. That happens only to incoming messages, and go-amqp accepts frames of any size. An
-// outgoing message only gets shorter.
+// rewriteAcross rewrites a message that is split over several transfer frames. If the message grows, the last frame
+// gets the extra bytes. An oversized frame does no harm: only incoming messages grow, and go-amqp accepts frames of any
+// size.
 func (s *stream) rewriteAcross(transfers []*frame) {
 	payloads := make([][]byte, len(transfers))
 	for i, f := range transfers {
@@ -176,7 +178,7 @@ func (s *stream) rewriteAcross(transfers []*frame) {
 	for i, f := range transfers {
 		n := len(message)
 		if later := len(transfers) - 1 - i; later > 0 {
-			n = min(len(f.payload), max(n-later, 0)) // leave a byte for each later transfer
+			n = min(len(f.payload), max(n-later, 0)) // leave a byte for each later frame, so that none is empty
 		}
 		f.payload, message = message[:n], message[n:]
 	}
@@ -199,9 +201,9 @@ func withoutSizeLimit(fields av.Value) av.Value {
 	return unlimited
 }
 
-// withoutBatchLimit hides a Premium entity's batch size limit from the SDK, by misspelling the link property. Senders
-// need the size limit of one message (the link's max-message-size), and the SDK reveals that only as the capacity of
-// a batch. If the SDK saw the batch limit, which can be lower, it would report that instead. Senders keep their
+// withoutBatchLimit hides a Premium entity's batch size limit from the SDK, by misspelling the link property. The SDK
+// then reports the size limit of one message (the link's max-message-size) as the capacity of a batch. Senders need
+// that limit, and the SDK reveals it in no other way. The hidden batch limit can be lower, but senders keep their
 // batches far below both limits.
 func withoutBatchLimit(fields av.Value) av.Value {
 	return bytes.Replace(fields, []byte("com.microsoft:max-message-batch-size"), []byte("com.microsoft:max-message-batch-Size"), 1)

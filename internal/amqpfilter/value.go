@@ -36,8 +36,9 @@ func escape(v av.Value, depth int) av.Value {
 			}
 		}
 	case av.Described:
-		// If AMQP itself defines the descriptor, go-amqp would decode the value as a protocol element. So such a value is
-		// replaced whole by a stand-in string.
+		// AMQP itself defines the descriptors from 0x10 to footer, and go-amqp would decode a value with such a
+		// descriptor as a protocol element. So that value is not escaped part by part: standIn, below, replaces it
+		// whole.
 		descriptor, _ := v.Parts()
 		if code := descriptor.Unsigned(); depth < av.MaxDepth && (code < 0x10 || code > footer) {
 			return rewriteParts(v, depth, escapeName, escape)
@@ -99,8 +100,8 @@ func hashable(v av.Value) bool {
 	return v.Is(av.Null) || decodableScalar(v[0]) && !v.Is(av.Binary8, av.Binary32)
 }
 
-// decodableArray reports whether go-amqp decodes an array and sends it unchanged. Its elements share one format
-// code, so a single element cannot be replaced by a string.
+// decodableArray reports whether go-amqp decodes an array and sends it unchanged. If not, the caller must replace the
+// whole array by a stand-in string. It cannot replace only one element, because all elements share one format code.
 func decodableArray(v av.Value, depth int) bool {
 	count, data := v.Items()
 	if count > maxCount || len(data) == 0 {

@@ -28,8 +28,8 @@ var decimalFormats = map[int]struct{ exponentBits, bias, digits int }{
 	4: {8, 101, 7}, 8: {10, 398, 16}, 16: {14, 6176, 34},
 }
 
-// Microsoft.Azure.Amqp, which the .NET clients use, encodes a System.Decimal with an exponent that is too small
-// by dotnetOffset. Its own decoder reads only the exponent's lowest 8 bits, which are correct.
+// decimalOf corrects for a bug in Microsoft.Azure.Amqp, which the .NET clients use. That library encodes the exponent e
+// of a System.Decimal as e-dotnetOffset. Its own decoder reads only the exponent's lowest 8 bits, which are correct.
 const (
 	dotnetOffset   = 4608
 	dotnetMaxScale = 28

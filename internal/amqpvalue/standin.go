@@ -117,7 +117,8 @@ func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool
 			renamed = append(renamed, name)
 		}
 	}
-	slices.Sort(renamed) // if two map keys have the same text, the same one wins on every delivery
+	// Two keys may convert to the same text. Sort them, so that the same key wins on every delivery.
+	slices.Sort(renamed)
 	items := make([]any, len(renamed))
 	for i, name := range renamed {
 		items[i] = readable[any(name).(K)]

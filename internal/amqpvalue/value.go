@@ -140,9 +140,9 @@ func (v Value) Fields(fields []Value) {
 	}
 }
 
-// Rewrite returns a list or map whose items are replaced by the callback's results. It returns nil if the
-// callback returns nil for every item. The callback's parameter next is the format code of the following item.
-// ok is false if v is malformed.
+// Rewrite calls the callback for each item of a list or map, and returns a copy in which each non-nil result replaces
+// its item. It returns nil if no item was replaced. The callback's parameter "next" is the format code of the following
+// item. ok is false if v is malformed.
 func (v Value) Rewrite(change func(i int, item Value, next byte) Value) (rewritten Value, ok bool) {
 	count, items := v.Items()
 	if count < 0 || count > int64(len(items)) || v.Is(Array8, Array32) || v.Is(Map8, Map32) && count%2 != 0 {
@@ -171,8 +171,8 @@ func (v Value) Rewrite(change func(i int, item Value, next byte) Value) (rewritt
 	return Compound(v[0], int(count), append(changed, items[copied:]...)), true
 }
 
-// Elements returns the elements of an array, each with its format code. ok is false if v is
-// malformed, or if it has more elements than bytes.
+// Elements returns the elements of an array, each with its format code. ok is false if v is malformed. It is also false
+// if v declares more elements than it has bytes, as an array of nulls can, since a null element takes no space.
 func (v Value) Elements() (elements []Value, ok bool) {
 	count, rest := v.Items()
 	if !v.Is(Array8, Array32) || count < 0 || count > int64(len(rest)) {

@@ -62,11 +62,13 @@ func Of(resp *http.Response, body []byte) *Error {
 	return e
 }
 
-// BatchResult is the outcome of one submission of a batch.
+// BatchResult is the outcome of one of the submissions in a batch request.
 type BatchResult struct {
 	Status      int    `json:"status,omitzero"` // 201 if created, 200 if it existed
 	ExecutionID string `json:"executionId,omitzero"`
 	Problem     *Error `json:"problem,omitzero"`
 	Warning     string `json:"warning,omitzero"`
-	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of the submission's PreviousKeys
+	// PreviousKey is set if the execution already exists under an earlier idempotency key, which the submission listed
+	// in "previousKeys".
+	PreviousKey string `json:"previousKey,omitzero"`
 }

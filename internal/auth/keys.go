@@ -26,7 +26,7 @@ import (
 const (
 	refreshInterval = time.Hour
 	maxKeyAge       = 24 * time.Hour   // cached keys are used this long while refreshes fail
-	minRefreshGap   = 10 * time.Second // how soon after a refresh an unknown key may trigger another
+	minRefreshGap   = 10 * time.Second // for this long after a refresh, a token with an unknown key triggers no new one
 	fetchTimeout    = 10 * time.Second // limits fetching the discovery document and the keys together
 	maxWaiting      = 256              // the most requests that may wait for a refresh
 	maxDocument     = 1 << 20          // the largest accepted response from the issuer, in bytes

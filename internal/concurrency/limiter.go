@@ -29,8 +29,8 @@ type Semaphore chan struct{}
 // grows by one after n successful deliveries.
 type Limiter struct {
 	configured int
-	// running limits the handlers that run at once. Counting occupied slots is not enough for that: a handler that
-	// freed its slot to wait may resume while all slots are reserved for messages that the receiver has requested.
+	// running limits the handlers that run at once. Slots alone cannot do that: a waiting handler frees its slot, and
+	// the receiver uses that slot to request another message. When the handler resumes, no slot may be free.
 	running Semaphore
 	freed   chan struct{} // signalled when a slot is freed
 
@@ -44,7 +44,7 @@ type Limiter struct {
 	halvedAt    time.Time
 }
 
-// NewLimiter returns a limiter with n slots. If shared is nil, it has its own semaphore.
+// NewLimiter returns a limiter with n slots. Pass a nil semaphore unless the limiter shares one with other limiters.
 func NewLimiter(n int, shared Semaphore) *Limiter {
 	if shared == nil {
 		shared = make(Semaphore, n)

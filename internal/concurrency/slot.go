@@ -23,8 +23,8 @@ type Slot struct {
 	released bool
 }
 
-// Lock tracks when a message's lock expires, by this process's clock. A waiting handler polls it, because a
-// channel would cost an allocation for every message.
+// Lock tracks when a message's lock expires, by this process's clock. A waiting handler polls Slot.LockExpired, because
+// signalling the expiry through a channel would cost an allocation for every message.
 type Lock struct {
 	Duration time.Duration
 	Since    time.Time // when the message was received

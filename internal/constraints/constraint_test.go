@@ -288,7 +288,9 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) {
 	// constraint and read the violation's text. Then make one setting at a time unknown, by clearing its Name.
 	for name, mutations := range violators {
 		if name == "H12" || name == "H28" {
-			continue // several settings violate these constraints, each independently
+			// These constraints check several settings separately. If one setting is unknown, another can still violate
+			// them.
+			continue
 		}
 		s := Defaults()
 		mutations[0](&s)
@@ -343,7 +345,8 @@ func TestViolation_RemedyFixesIt(t *testing.T) {
 			mutate(&s)
 			violations, _ := Check(s)
 			v := violations[0]
-			// H1, H8, H14 and H27 may lack a remedy, because they can be violated by constants that no setting changes.
+			// Four constraints may lack a remedy, because they can be violated by constants that no setting changes: H1
+			// (lock duration), H8 (a waiting message's lock), H14 (late replays) and H27 (Azure's size limits).
 			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" {
 				t.Errorf("%s, change %d: no remedy", name, i)
 			}

@@ -24,7 +24,7 @@ type expr struct {
 	unit     unit
 	formula  string // the expression with a symbol for each setting
 	text     string // the expression with each setting's name and value
-	operands int    // the number of operands; with several, text may need parentheses, and describe adds "= value"
+	operands int    // the number of operands, such as 2 for "x + y"
 
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown
@@ -155,16 +155,16 @@ func longer(a, b expr) expr {
 	return both
 }
 
-// define gives a compound expression a name, which replaces it in formulas. The advice for a violated constraint
-// then suggests changing only the adjustable settings, because a list of every operand would not help.
+// define gives a compound expression a name, which replaces it in formulas. The advice for a violated constraint then
+// names only the settings passed as the last arguments, because a list of every operand would not help.
 func (a expr) define(name, meaning, text string, adjustable ...expr) expr {
 	a.symbols = append(a.symbols, symbol{name, meaning + ": " + a.formula})
 	a.formula, a.text, a.operands = name, text+" "+a.formatValue(), 1
 	return a.adjustedBy(adjustable...)
 }
 
-// adjustedBy makes the advice for a violated constraint suggest only the given settings as ways to change a. Use
-// it to leave out a setting that also changes the other side of the inequality.
+// adjustedBy limits the advice for a violated constraint: of this expression's settings, it names only the given ones.
+// Use adjustedBy to leave out a setting that also changes the other side of the inequality.
 func (a expr) adjustedBy(settings ...expr) expr {
 	a.raisedBy, a.loweredBy = nil, nil
 	for _, s := range settings {

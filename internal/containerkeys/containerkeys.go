@@ -1,5 +1,5 @@
-// Package containerkeys checks the partition key and the unique keys of a container, which
-// Cosmos DB fixes when it creates the container.
+// Package containerkeys checks the partition key and the unique keys of a Cosmos DB container. Neither can be changed
+// after the container is created.
 package containerkeys
 
 import (

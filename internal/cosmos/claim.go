@@ -35,8 +35,9 @@ func (s *ClaimStore) RequireFormat(ctx context.Context, required int, feature st
 var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
 // CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. Any other
-// error means that a request failed. A worker calls CheckClock at startup, so CheckClock also calls EnsureFormat, which
-// must run before the worker's first write.
+// error means that a request failed.
+//
+// It also calls EnsureFormat. A worker calls CheckClock at startup, and EnsureFormat must run before its first write.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const missing = "startup.check"
 	o := operation{name: "read the Cosmos DB clock"}

@@ -86,7 +86,7 @@ type Options struct {
 	Key        string
 	Credential azcore.TokenCredential
 
-	ApplicationID string // first in the User-Agent, at most 24 characters
+	ApplicationID string // the prefix of the User-Agent header; at most 24 characters
 	Database      string // DefaultDatabase if empty
 	Timeout       time.Duration
 
@@ -105,7 +105,7 @@ type Options struct {
 	// must not block.
 	Throttled func()
 
-	Transport policy.Transporter // nil: a connection pool that Close closes
+	Transport policy.Transporter // if nil, the Database creates and closes its own connection pool
 	Tracing   tracing.Provider
 	Meter     metric.Meter // nil: no metrics
 	Log       *slog.Logger

@@ -23,11 +23,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// connection is one SDK client. The SDK must read the account's properties before the first request, and the
-// client is unusable for five minutes if that read fails (cosmos/K7).
+// connection is one SDK client. The SDK reads the account's metadata before the first request. If that read fails, the
+// client is unusable for five minutes, so Database.discard drops it (cosmos/K7).
 type connection struct {
 	client     *azcosmos.Client
-	items      map[string]*azcosmos.ContainerClient // by configured name
+	items      map[string]*azcosmos.ContainerClient // by container name
 	traced     bool                                 // the client creates spans for its operations
 	discovered atomic.Bool
 	// retired is set when the client is closed or replaced. Code that uses the SDK client without Database.do, such
@@ -58,8 +58,8 @@ func (cs *connections) dropAll() {
 	cs.drop(cs.untraced)
 }
 
-// mayTrace reports whether an operation's span may be sampled. For a root span, the
-// sampler decides later.
+// mayTrace reports whether an operation's span may be sampled. If ctx has no parent span, the sampler has not decided
+// yet, so mayTrace assumes that the span will be sampled.
 func (d *Database) mayTrace(ctx context.Context) bool {
 	parent := trace.SpanContextFromContext(ctx)
 	return d.traces && (!parent.IsValid() || parent.IsSampled())
@@ -117,8 +117,8 @@ func (d *Database) dial(traced bool) (*connection, error) {
 	return c, nil
 }
 
-// discard drops an SDK client that failed to read the account's metadata (GET /). All operations that wait for
-// that request get its error.
+// discard drops an SDK client that failed to read the account's metadata (GET /), so that the next operation creates a
+// new client. All operations that waited for that read get its error, but only the first logs it.
 func (d *Database) discard(ctx context.Context, c *connection) {
 	d.mu.Lock()
 	first := d.current.drop(c)
@@ -129,9 +129,9 @@ func (d *Database) discard(ctx context.Context, c *connection) {
 	}
 }
 
-// isDiscovery reports whether req is the account discovery (GET /), the only request that belongs to no operation.
-// The SDK sends it during the first operation and later in the background. In both cases the request's context has
-// the values of some operation, which must not be used.
+// isDiscovery reports whether req reads the account's metadata (GET /). The SDK sends this request during the first
+// operation, and later in the background. It reuses an operation's context for it, but the request is not part of that
+// operation, so the context's values must not be used.
 func isDiscovery(req *policy.Request) bool {
 	return strings.Trim(req.Raw().URL.Path, "/") == ""
 }
@@ -160,8 +160,8 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 	return response, err
 }
 
-// withoutValues is a context that hides its parent's values. It is for reads of the account's metadata (GET /),
-// which the SDK makes concurrently with an operation, whose context holds unsynchronised tracing state.
+// withoutValues is a context that hides its parent's values. The SDK reads the account's metadata (GET /) with the
+// context of a running operation. The tracing state in that context is not safe for concurrent use.
 type withoutValues struct{ context.Context }
 
 func (withoutValues) Value(any) any { return nil }
@@ -189,7 +189,8 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 	if isDiscovery(req) {
 		return req.Next()
 	}
-	p.c.discovered.Store(true) // the SDK sends other requests only after it has read the account document
+	// Any other request proves that the SDK has read the account's metadata, because it always does that first.
+	p.c.discovered.Store(true)
 	op, ok := req.Raw().Context().Value(operationKey{}).(*operation)
 	if !ok {
 		return req.Next()

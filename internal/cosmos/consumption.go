@@ -7,9 +7,10 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// RecordConsumption records which claim consumes a signal, among the claims that share task.TaskID. Only the first call
-// for a signal stores a record, and every call returns that record (claim/C31). The record is retained for longer than
-// a workflow can sleep, because a sleeping workflow may have the same signal in its claim.
+// RecordConsumption records which claim consumes a signal. After a change of -type-from, several claims can have the
+// same task.TaskID, and only one of them may consume it (claim/C31). The first call for a signal stores the record, and
+// every call returns that record. The record is retained for longer than a workflow can sleep, because a sleeping
+// workflow may have the same signal in its claim.
 func (s *ClaimStore) RecordConsumption(ctx context.Context, task claim.KeyEntry, signal journal.Signal) (claim.Consumption, error) {
 	item := &listItem[claim.Consumption]{d: s.d, id: "~signal:" + task.TaskID + ":" + signal.ID}
 	stored, err := item.modify(ctx, func(list *storedList[claim.Consumption]) (changed bool) {

@@ -31,8 +31,8 @@ func unmarshal[T any](text []byte, record *T) error {
 	return nil
 }
 
-// decode unmarshals a document into record. The last argument points to record's field for unknown JSON fields,
-// which are preserved.
+// decode unmarshals a document into record. The parameter "unknown" must point to the field of record that collects
+// unknown JSON fields. decode preserves those, except for system properties such as _ts.
 func decode[T any](text []byte, record *T, unknown *jsontext.Value) (err error) {
 	if err := unmarshal(text, record); err != nil || *unknown == nil {
 		return err

@@ -42,7 +42,9 @@ func (o *operation) translate(err error) error {
 	case o.create && errors.Is(kind, message.ErrNotFound):
 		kind = ErrNoContainer
 	case !o.reached && !errors.Is(kind, message.ErrTransient) && !errors.Is(kind, message.ErrRefused):
-		kind = message.ErrRefused // reading the account document failed, so the status is not about an item
+		// The SDK failed to read the account's metadata, and never sent the operation's request. So a status such as
+		// 404 says nothing about the item.
+		kind = message.ErrRefused
 	}
 	return fmt.Errorf("%s: %w: %w", o, kind, cause)
 }

@@ -123,8 +123,8 @@ func TestErrors_NameTheFix(t *testing.T) {
 	}
 }
 
-// A wrong account key already fails the SDK's read of the account's properties, before any item is read. That error too
-// is ErrRefused, and names the setting to correct (cosmos/K1).
+// With a wrong account key, the SDK fails while it reads the account's properties, before it reads any item. That error
+// must also be ErrRefused, and name the setting to correct (cosmos/K1).
 func TestErrors_WrongKeyNamesTheFix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -204,8 +204,8 @@ func TestWrite_LostRetryIsUnknown(t *testing.T) {
 // failing is a change from RUNNING to FAILED.
 var failing = execution.Change{From: execution.Running, Status: execution.Failed, Failure: &execution.Failure{}}
 
-// writes covers every kind of write after the first create. Each function does the set-up
-// and returns the write.
+// writes covers every kind of write after the first create. Each entry stores the documents that its write needs, and
+// returns a function that makes the write.
 var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	"a change": func(t *testing.T, w *world) func() error {
 		etag := w.create("e1")

@@ -218,7 +218,7 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) {
 			wantError(t, err, message.ErrConflict) // the parent already has this child's result
 			joined.Index++
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
-			wantError(t, err, message.ErrConflict) // another child has that index
+			wantError(t, err, message.ErrConflict) // the index no longer matches the child's id
 			joined.Child.ExecutionID = "' OR '' = '"
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
 			wantError(t, err, message.ErrRefused)
@@ -401,7 +401,7 @@ func TestSession_LoadSendsLatestToken(t *testing.T) {
 	})
 }
 
-// A write with a cancelled context is not sent, so its outcome is not unknown (cosmos/K1).
+// A write with a cancelled context is not sent, so it returns ErrTransient instead of ErrUnknown (cosmos/K1).
 func TestWrite_CancelledContextSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

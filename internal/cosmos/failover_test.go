@@ -41,7 +41,8 @@ func newTwoRegions(t *testing.T, outage func(*http.Request) (*http.Response, err
 func (a *twoRegions) route(r *http.Request) (*http.Response, error) {
 	if isAccountRead(r) {
 		r = r.Clone(r.Context())
-		if r.Host = west; a.moved.Load() { // the emulator reports the request's host as the account's region
+		// The emulator reports the request's host as the account's region, so set the host to the current region.
+		if r.Host = west; a.moved.Load() {
 			r.Host = east
 		}
 		r.URL.Host = r.Host
@@ -111,12 +112,14 @@ func TestFailover_ResumesWithinAMinute(t *testing.T) {
 					var logged bytes.Buffer
 					endpoint := a.CosmosOptions("").Endpoint
 					db := a.open(func(o *cosmos.Options) { o.Endpoint, o.Log = endpoint, slog.New(slog.NewTextHandler(&logged, nil)) })
-					// The SDK's clients of one endpoint share caches. This second client keeps them alive when db
-					// replaces its own clients after the failover.
+					// The SDK shares its caches among all clients of one endpoint. This second client keeps the old
+					// caches alive when db replaces its own clients after the failover. db must recover all the same.
 					idle := a.open(func(o *cosmos.Options) { o.Endpoint = endpoint })
 					a.Must(createClaim(t.Context(), idle, "idle"))
 					a.Must(createClaim(t.Context(), db, "before"))
-					if name == "change feed" { // the outage starts with the SDK's request for partition key ranges
+					// For the change feed, let the SDK read the container. The first request to fail is then the SDK's
+					// request for the partition key ranges.
+					if name == "change feed" {
 						a.outage = func(r *http.Request) (*http.Response, error) {
 							if strings.HasSuffix(r.URL.Path, "/colls/executions") {
 								return nil, nil
@@ -151,8 +154,8 @@ func TestFailover_ResumesWithinAMinute(t *testing.T) {
 	}
 }
 
-// After a failover, the change feed must be read anew. Here the former region still serves reads, and its session
-// tokens do not reveal the failover (cosmos/K10).
+// After a failover, the reading of the change feed must restart (cosmos/K10). Here the failover is hard to notice: the
+// former region still serves reads, and its session tokens do not reveal the failover.
 func TestFailover_RestartsTheChangeFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTwoRegions(t, nil)
@@ -212,7 +215,8 @@ func TestFailover_LimitsDiscoveries(t *testing.T) {
 	})
 }
 
-// If a background account discovery gets no response, the current client stays in use (cosmos/K3, K10).
+// After a failed request, the account's regions are read again in the background. If that read gets no response, the
+// current client stays in use (cosmos/K3, K10).
 func TestFailover_RetainsClientIfAccountIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

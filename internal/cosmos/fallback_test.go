@@ -134,7 +134,8 @@ func TestFallback_RetainsEveryCondition(t *testing.T) {
 						t.Errorf("%s has the history %v, want %d notes", id, history, want)
 					}
 				}
-				w.wantFallbacksLogged(min(status, 3)) // one warning for each of three rejected kinds of request; none for status 0
+				// Expect 3 warnings, one for each kind of request that is rejected. With status 0, nothing is rejected.
+				w.wantFallbacksLogged(min(status, 3))
 			})
 		})
 	}

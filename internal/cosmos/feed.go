@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	feedConcurrency = 8  // partitions read at once; a page can have 4 MB
-	minFeedPage     = 50 // items requested per partition
+	feedConcurrency = 8  // limits the partitions that are read at once, since each may return a page of 4 MB
+	minFeedPage     = 50 // the fewest items requested from a partition, unless the caller's limit is lower
 
-	// feedPresent decides when a busy partition's change feed has caught up, since it never returns an empty page. It
-	// has caught up when a page is not full, and the page's last item is at most this old.
+	// A busy partition's change feed never returns an empty page. So the reader also counts as caught up when a page is
+	// not full, and the page's last item is at most feedPresent old.
 	feedPresent = 2 * time.Second
 
-	// If a query replaces the change feed, each pass overlaps the previous pass by queryOverlap, because a replica may
-	// lag.
+	// queryOverlap applies if a query replaces the change feed. Each query reaches back this far before the start of
+	// the previous one, to find the writes that a lagging replica did not have then.
 	queryOverlap = 10 * time.Second
 )
 
@@ -70,15 +70,15 @@ func (s *feedStart) setHeaders(r *http.Request) {
 // feedCursor is a position in the change feed, or in the query that is used if Cosmos DB rejects the change feed
 // (cosmos/K11).
 type feedCursor struct {
-	Positions []feedPosition // empty until the change feed has been read
+	Positions []feedPosition // one per physical partition; empty until the change feed has been read
 	Since     time.Time      // the time from which changes are read while Positions is empty
 	Query     string         // the continuation token of the query that is used if the account rejects the change feed
 	NextSince time.Time      // becomes Since once the fallback query has returned its last page
 	Region    string         // the write region at the first read; a different one later reveals a failover
 }
 
-// Changed reads the next page of the executions that were written since the given time. The result "end" is true
-// once every partition has been read up to the present.
+// Changed reads the next page of the executions that were written since the given time. To continue, pass the result
+// "next" as the parameter "after". The result "end" is true once every partition has been read up to the present.
 func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
 	from := feedCursor{Since: since}
 	if after != "" {
@@ -206,8 +206,8 @@ func (s *ExecutionStore) readPartition(ctx context.Context, p *feedPosition, sin
 		case p.Token == "" || o.session == "":
 		case sessionVersion(o.session) != sessionVersion(p.Token):
 			return errRewound
-		// This replica is behind the last response. If it only lags, a read with the saved session token succeeds on
-		// another replica. Otherwise writes may have been lost.
+		// This replica has fewer writes than the previous response showed: either it lags, or writes were lost. Read
+		// again with the saved session token. If the replica only lags, that read succeeds on another replica.
 		case SessionLSN(o.session) < SessionLSN(p.Token):
 			o.feed.token = p.Token
 			if response, err = items.ReadChangeFeed(ctx, &options); err != nil {

@@ -118,7 +118,8 @@ func TestFormat_Version2IsPolledOnlyFor3(t *testing.T) {
 		}
 		time.Sleep(cosmos.FormatRefresh)
 		var callers sync.WaitGroup
-		for range 4 { // no caller may get the old version while another caller is reading the new one
+		// Call Format concurrently. While one caller reads the new version, the others must not get the cached one.
+		for range 4 {
 			callers.Go(func() {
 				if version, err := w.db.Format(t.Context(), message.Format3); version != 4 || err != nil {
 					t.Errorf("version %d, %v after the upgrade", version, err)

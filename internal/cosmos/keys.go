@@ -14,10 +14,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// These constants serve the search for executions by key, a field that the index policy does not cover. Most
-// execution IDs are derived from the caller and the key. With a stored list of the callers, a search can therefore
-// compute those IDs and use point reads, at no extra cost per task. Any other execution with a key gets a
-// keyDocument, which a query can find.
+// The index policy does not cover an execution's idempotency key. A search by key therefore works in two other ways:
+//   - Most execution IDs are derived from the API caller and the key. The search computes the ID for each caller in a
+//     stored list, and uses point reads. That adds no cost per task.
+//   - An execution whose ID cannot be computed in this way gets a keyDocument, which a query can find.
 
 const (
 	callersID      = "~callers"
@@ -87,15 +87,16 @@ func (s *ExecutionStore) needsKeyDocument(ctx context.Context, e execution.Execu
 	if e.Key == "" || e.ParentID != "" {
 		return false
 	}
-	// A search by key derives an execution ID for each API caller in a stored list. Add the caller even if this
-	// execution gets a keyDocument, so that a search also finds what the caller submitted under earlier releases.
+	// A search by key computes an execution ID for each API caller in a stored list. Add the caller to that list even
+	// if this execution gets a keyDocument. Executions that the caller submitted under earlier releases may have no
+	// keyDocument, so a search needs the list to find them.
 	listed := s.d.listCaller(ctx, e.Caller())
 	return !listed || e.ID != execution.IDForKey(e.Caller(), e.Key)
 }
 
-// createKeyDocument writes the document by which a search finds an execution from its idempotency key. It is for a
-// fan-out so large that its transactional batch has no room for the document. If that batch then fails, the document
-// is harmless: a search finds no execution with that key under this ID.
+// createKeyDocument writes a keyDocument in a request of its own. That is needed if a fan-out is so large that its
+// transactional batch has no room for the document. If the batch then fails, the leftover document is harmless: a
+// search that follows it finds no execution with that key.
 func (s *ExecutionStore) createKeyDocument(ctx context.Context, id string, document []byte) error {
 	err := s.do(ctx, &operation{name: "index the key of " + id, write: true, create: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.CreateItem(ctx, azcosmos.NewPartitionKeyString(id), document, nil)

@@ -14,7 +14,9 @@ import (
 )
 
 func TestLatest_CoversASplitThatTheSDKHasNotSeen(t *testing.T) {
-	for _, splitAt := range []int{0, 1, 2} { // splitAt is how many PATCH requests Latest has sent before the physical partitions split.
+	// store.Latest gets the physical partitions' session tokens by sending PATCH requests. The test splits the
+	// partitions after splitAt of those requests.
+	for _, splitAt := range []int{0, 1, 2} {
 		t.Run(fmt.Sprint(splitAt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)

@@ -105,9 +105,9 @@ func (r *executionRead) decodeMain(response azcosmos.ItemResponse) error {
 	return nil
 }
 
-// confirmAtPrimary sends a patch whose ETag matches nothing. A read may be served by a replica
-// that lags, but a write is decided by the primary: its 404 is final, and its 412 carries
-// a session token with which a read finds the execution.
+// confirmAtPrimary checks on the primary replica that the execution exists. A read may go to a lagging replica, but a
+// write goes to the primary, so this sends a patch with an ETag that never matches. A 404 proves that the execution
+// does not exist. A 412 carries a session token with which the next read finds it.
 func (r *executionRead) confirmAtPrimary(ctx context.Context) error {
 	var nothing azcosmos.PatchOperations
 	nothing.AppendIncrement("/run", 0)

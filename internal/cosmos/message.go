@@ -23,7 +23,8 @@ type messageDocument struct {
 	TTL     int64  `json:"ttl"`
 }
 
-func messageItem(id string) string { return "~message:" + id } // no claim ID contains "~"
+// messageItem returns the item ID of a stored message. It cannot collide with a claim's ID, which never contains "~".
+func messageItem(id string) string { return "~message:" + id }
 
 // StoreMessage stores an encoded message for the given retention. The id must be unique to that message.
 func (s *ClaimStore) StoreMessage(ctx context.Context, id string, encoded []byte, retention time.Duration) error {

@@ -17,9 +17,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// meters holds the metrics of Cosmos DB operations. duration and charge are standard database metrics, and include
-// throttled attempts. throttled is specific to oneeffect: no other metric shows an operation that was throttled
-// and then succeeded.
+// meters holds the metrics of Cosmos DB operations. The fields duration and charge are standard database metrics, and
+// include an operation's throttled requests. The counter "throttled" is specific to oneeffect: no other metric shows an
+// operation that was throttled and then succeeded.
 type meters struct {
 	duration  dbconv.ClientOperationDuration
 	charge    metric.Float64Histogram

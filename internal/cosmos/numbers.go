@@ -12,8 +12,8 @@ import (
 // body as the first run, so the original text of a payload's numbers is stored next to the payload. The payload itself
 // stays ordinary JSON that every release can read.
 
-// spellings returns the original text of each number in a payload, in order and separated by commas. Short
-// integers, which Cosmos DB never rewrites, are left empty.
+// spellings returns the original text of each number in a payload, in order and separated by commas. It leaves the
+// place of a short integer empty, because Cosmos DB never rewrites one. So [10.50, 7, 1e3] gives "10.50,,1e3".
 func spellings(payload []byte) string {
 	var list []byte
 	for start, end := range message.Numbers(payload) {

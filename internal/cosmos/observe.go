@@ -18,8 +18,9 @@ type Observed struct {
 	Differences []error  // how the containers differ from what Table requires
 	Missing     []string // the default names of the containers that do not exist
 	Warnings    []error  // settings that work, but cost more or limit key lengths
-	// Expires maps each container's default name to its default TTL. A negative value means that each item sets its own
-	// TTL. A container without an entry is missing or has TTL turned off.
+	// Expires has each container's default TTL. The key is the container's default name, even if another name is
+	// configured. A negative value means that each item sets its own TTL. A container that is missing or has TTL turned
+	// off has no entry.
 	Expires     map[string]time.Duration
 	Session     bool // consistency is Session or stronger
 	Consistency string

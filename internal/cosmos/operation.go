@@ -30,7 +30,7 @@ type operation struct {
 	body   []byte     // the request's body, if known; lets net/http send headers and body in one write
 	feed   *feedStart // set on a read of the change feed
 
-	session string // the session token of the last response, even an error response (K5)
+	session string // the session token of the last response, even an error response (cosmos/K5)
 	reached bool   // the SDK has tried to send the request at least once
 	lost    bool   // a request may have been applied although no response confirmed it
 	date    string // the Date header of the last response
@@ -83,9 +83,9 @@ func (o *operation) rolledBack(r batchError) (throttled bool) {
 	return throttled
 }
 
-// definite reports whether a status proves that a request was not applied. A 207 proves it, because it means that
-// a batch was rolled back. If an operation fails after any other 2xx status, the request was applied, and only its
-// response could not be read.
+// definite reports whether the HTTP status of a failed operation proves that its request was not applied. A 207 does:
+// it means that a batch was rolled back. Any other 2xx means that the request was applied, and that the operation
+// failed only because the response could not be read.
 func definite(status int) bool {
 	switch status {
 	case http.StatusMultiStatus:

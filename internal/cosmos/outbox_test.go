@@ -107,9 +107,9 @@ func TestOutbox_AgeUsesCosmosClock(t *testing.T) {
 	})
 }
 
-// The query omits outbox entries that are below the minimum age. The age is checked again against the response's
-// Date header. If that rejects a whole page, the listing must continue with the next (orchestrator/E6,
-// cosmos/K4).
+// Outbox entries below the minimum age are filtered out twice: by the query, and then by the client, which takes the
+// time from the response's Date header. If the client filters out a whole page, it must still read the next page
+// (orchestrator/E6, cosmos/K4).
 func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// queryLate selects the claims that may be overdue. With oneeffect's indexing policy, Cosmos DB loads neither
-	// claims of another status nor sleeping workflows. Without that policy, it uses the index on _ts and loads every
-	// claim that was last written in the queried period.
+	// queryLate selects the claims that may be overdue. The indexes that Table lists let Cosmos DB skip sleeping
+	// workflows and claims with another status. Without them, it uses the index on _ts and loads every claim that was
+	// last written in the queried period.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
 	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
 	// the claims that are not due or have no notBefore. A waiting claim has no notBefore if its signal is already
 	// stored, but no worker has resumed the workflow yet.
 	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
-	// queryUnfinished selects the running and failed claims with a key. The key is not indexed, so Cosmos DB loads every
-	// claim with one of these statuses.
+	// queryUnfinished selects the running and failed claims whose business key is @key. That key is not indexed, so
+	// Cosmos DB loads every running or failed claim.
 	queryUnfinished = queryAny + " AND (c.status = @status OR c.status = '" + string(claim.StatusFailed) + "') AND c.origin.key = @key"
 	queryPeriod     = queryWritten + " AND c.status = @status"
 	queryAny        = queryWritten + " AND c.origin.consumer = @consumer"

@@ -65,7 +65,7 @@ func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 			t.Fatal(err)
 		}
 		raw, err := w.sdk("executions").ReadItem(t.Context(), azcosmos.NewPartitionKeyString("e1"), "e1", nil)
-		var old execution.Execution // as the first release reads it
+		var old execution.Execution // decode the raw document directly, as oneeffect's first release does
 		if err != nil || json.Unmarshal(raw.Value, &old) != nil || old.Children[11].Status != execution.Completed || !strings.HasPrefix(string(old.Children[11].Payload), `[10.5,"xx`) {
 			t.Errorf("stored as %.2000s (%v)", raw.Value, err)
 		}

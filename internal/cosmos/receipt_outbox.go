@@ -30,8 +30,8 @@ func (s *ReceiptStore) entriesOf(ctx context.Context, entity string, r receipt.R
 func (s *ReceiptStore) Container(ctx context.Context) (*azcosmos.ContainerClient, error) {
 	c, err := s.d.connect(ctx)
 	if err == nil && !c.discovered.Load() {
-		// Make the new SDK client read the account document now, before the outbox uses the client directly. If that
-		// read fails, Check discards the client, which would otherwise fail for five minutes (cosmos/K7).
+		// Make the new SDK client read the account's properties now, before the outbox uses the client. If that read
+		// fails, the client is unusable for five minutes, so Check discards it (cosmos/K7).
 		err = s.Check(ctx)
 	}
 	if err != nil {

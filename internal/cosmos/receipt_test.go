@@ -154,7 +154,7 @@ func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) {
 	}
 }
 
-// A receipt's write returns ErrUnknown only for a status after which it may have been applied (cosmos/K1).
+// Writing a receipt returns ErrUnknown only if the HTTP status leaves open whether the write was applied (cosmos/K1).
 func TestReceiptStore_ErrorsByStatus(t *testing.T) {
 	for status, want := range map[int]error{
 		http.StatusTooManyRequests: message.ErrTransient, 449: message.ErrTransient, http.StatusServiceUnavailable: message.ErrUnknown,

@@ -184,14 +184,15 @@ func (r *Registrar) join(ctx context.Context) error {
 }
 
 // requireFormatMarker fails until the database has a recorded format version. Call it before writing a bookkeeping
-// item to the claims container. Every release treats a database with items but no version as version 1, so that
-// item would give a new database the oldest format.
+// item, such as "~workers", to the claims container. Every release treats a database with items but no version as
+// version 1. Writing the item first would therefore give a new database the oldest format.
 func (d *Database) requireFormatMarker(ctx context.Context) error {
 	err := d.EnsureFormat(ctx)
 	if cached, _ := d.format.get(message.Format2); err != nil || cached >= message.Format2 {
 		return err
 	}
-	version, err := d.StoredFormat(ctx) // The cached version 1 may only have been assumed, so check that the database really stores a version.
+	// The cache may hold version 1 only as an assumption, so check that the database really stores a version.
+	version, err := d.StoredFormat(ctx)
 	if err == nil && version == 0 {
 		return errors.New("the database has no format version yet: start the orchestrator, or run taskctl setup")
 	}

@@ -13,9 +13,9 @@ type reservedRepair struct {
 	Digest     string `json:"digest"`
 }
 
-// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that dead
-// letter. It returns the stored digest. All digests share one Cosmos DB item. If that item is full, the oldest are
-// dropped: a digest matters only until its dead letter is removed.
+// ReserveRepair lets a dead letter be repaired with only one new body. It stores that body's digest unless the dead
+// letter already has one, and returns the stored digest. All digests share one Cosmos DB item. If that item is full,
+// the oldest are dropped, because a digest matters only until its dead letter is removed.
 func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (stored string, err error) {
 	if claims, err := f.d.readContainer(ctx, f.d.options.Containers.Claims); err != nil || claims == nil {
 		// Workers that run only projections have no claims container. The digest is then accepted without being stored.

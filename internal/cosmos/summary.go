@@ -62,9 +62,10 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 	return list, nil
 }
 
-// Older lists the executions that were created before the given time, rounded down to a second. Stored times are
-// compared as text, and have a varying number of fractional digits. The given time is therefore formatted
-// without a fraction or time zone, so that it sorts before every time within its second.
+// Older lists the executions that were created before the given time, rounded down to a second.
+//
+// The query compares times as text, and stored times have a varying number of fractional digits. So Older omits the
+// fraction and the time zone: "12:00:05" sorts before both "12:00:05Z" and "12:00:05.3Z".
 func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error) {
 	const second = "2006-01-02T15:04:05"
 	parameters := []azcosmos.QueryParameter{

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// pipeNetwork is an in-memory listener whose existing connections can go silent.
+// pipeNetwork is an in-memory listener. A test can make its existing connections drop all writes without an error.
 type pipeNetwork struct {
 	accepted        chan net.Conn
 	dials, silenced atomic.Int64 // silenced is how many of the first connections drop what is written to them

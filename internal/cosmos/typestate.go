@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// maxListEntries limits the entries of a list document, so that it stays below the item size limit.
+	// maxListEntries limits a list that is stored in one Cosmos DB item, such as the list of pauses, so that the item
+	// stays below the size limit.
 	maxListEntries = 500
 	// maxOutages limits the list of downstream outages, which every worker reads at every poll. The oldest outages are
 	// dropped.
@@ -56,10 +57,11 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses of task types, and the workers' unexpired reports of the types whose tasks they postpone.
-// That costs two point reads, or three while a worker reports a circuit breaker. If a worker is no longer live, or is
-// in another namespace, States removes the breaker state from its report. The report then shows only that postponed
-// tasks may still be waiting.
+// States returns the pauses of task types and the workers' unexpired reports. A worker reports each type whose tasks it
+// postpones. States costs two point reads, or three while a worker reports a circuit breaker.
+//
+// If a worker is no longer live, or is in another namespace, States removes the breaker state from that worker's
+// report. The rest of the report stays, because the tasks that the worker postponed may still be waiting.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {

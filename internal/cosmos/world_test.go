@@ -25,7 +25,8 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := newAccount(t)
-	w.Must(w.db.Setup(t.Context())) // using w.db here makes it read the account's metadata before the test starts
+	// Setup also makes w.db read the account's metadata, so that read is not among the requests that a test sees.
+	w.Must(w.db.Setup(t.Context()))
 	w.wire.reset()
 	return w
 }

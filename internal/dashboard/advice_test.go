@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Advice in the dashboard must name no flag or API field. The flags in sourceFlag are exceptions: they are flags
-// of "taskctl console" itself, or appear in warnings that go to the terminal.
+// Advice in the dashboard must not name a flag or an API field. The flags that sourceFlag matches are allowed, because
+// they belong to "taskctl console" itself or appear in warnings for the terminal.
 var (
 	sourceFlag    = regexp.MustCompile(`--(retry-queue|consumer|error-queue|from)\b`)
 	flagOrAPIName = regexp.MustCompile(`--[a-z]|assertNothingApplied|newKey`)

@@ -70,7 +70,8 @@ func (s *Server) signalClaim(r *http.Request) (receipt wire.SignalReceipt, _ err
 	if err := cmp.Or(sourceErr, err); err != nil {
 		return receipt, err
 	}
-	if !signal.Force && !early { // check the value here, because Signal only warns of an empty or mistyped one
+	// Reject a value that is empty or has the wrong type. source.Signal would accept it with only a warning.
+	if !signal.Force && !early {
 		stored, err := source.Claims.Record(id).Read(r.Context())
 		if err != nil && !errors.Is(err, message.ErrNotFound) {
 			return receipt, queueProblem(err)

@@ -49,8 +49,8 @@ func (l letterRow) awaitsWorker(source string) bool {
 	return source != "" && l.Verdict == deadletter.Inert && (l.Reason == message.InvalidMessage || l.Reason == message.UnknownTaskType)
 }
 
-// isSpent reports whether a bulk replay cannot run the message, even after the worker is corrected. That is true of
-// a compensated task, for example.
+// isSpent reports whether the dead letter has nothing left to replay, even if the worker is fixed. An example is a task
+// whose steps were all compensated.
 func (l letterRow) isSpent(source string) bool {
 	return l.Verdict == deadletter.Inert && !l.awaitsWorker(source)
 }
@@ -74,8 +74,8 @@ type deadLettersPage struct {
 	Verdicts []deadletter.Verdict
 	Groups   deadletter.Summary
 	Next     string
-	Done     string // the execution that was replayed
-	Did, To  string // after an action on a message: Did is the success text, To the message's key
+	Done     string // the id of the execution that the user has just replayed
+	Did, To  string // Did is the confirmation of the user's last action; To is the business key that it links to
 
 	Overdue    []standalone.Overdue // the source's overdue tasks; only on the first, unfiltered page
 	OverdueErr error
@@ -106,8 +106,8 @@ type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
 
-	// inert means that there is nothing to replay, and awaitsWorker that no worker could read or handle the message.
-	// A field is set only if it is known to be true of every selected dead letter.
+	// inert is set if the selected dead letters have nothing to replay. awaitsWorker is set if no worker could read or
+	// handle them. Each field is set only if that is known for every selected dead letter.
 	inert, awaitsWorker bool
 }
 
@@ -140,7 +140,8 @@ func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	whole := p.Next == "" && p.Query.Get("from") == "" || len(rows) == count && !p.Groups.Truncated
 	inert := whole && len(rows) > 0 && !slices.ContainsFunc(rows, func(l letterRow) bool { return l.Verdict != deadletter.Inert })
 	if !whole && group.Reason == message.InvalidMessage && (group.Verdict == "" || group.Verdict == deadletter.Inert) {
-		// Not every verdict of the group is known here, but an unreadable message never has the verdict Safe.
+		// Some of the group's dead letters may be on other pages, so their verdicts are unknown. Treat them as having
+		// nothing to replay, because an unreadable message never has the verdict Safe.
 		inert = true
 	}
 	spent := slices.ContainsFunc(rows, func(l letterRow) bool { return l.isSpent(p.Source) })

@@ -21,7 +21,7 @@ import (
 const (
 	batchInterval = 250 * time.Millisecond // the minimum time between events
 	maxChanges    = 100                    // changes per event; with more, browsers reload the page
-	maxBehind     = 16                     // events buffered per subscriber, and retained for reconnects
+	maxBehind     = 16                     // how many events a slow or reconnecting browser can catch up on
 	heartbeat     = 15 * time.Second
 	writeTimeout  = 5 * time.Second  // for one write to one subscriber
 	maxStreamAge  = 10 * time.Minute // forces a reconnect, which authenticates the user again

@@ -220,7 +220,7 @@ func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 		}
 		for after, want := range map[uint64]string{
 			base:      fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17),
-			base + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17), // an ID from another process
+			base + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17), // not issued by this process
 			base + 17: "retry: 3000\n\n",
 		} {
 			ctx, disconnect := context.WithCancel(t.Context())

@@ -67,8 +67,8 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 		Report: func(r standalone.Result, p deadletter.Progress) {
 			shown := messageResult(q.source.Name, r)
 			if request.Action == "replay" && r.Outcome == deadletter.Skipped && request.Filter.Verdict == "" && !request.Filter.Replays(r.Verdict) {
-				// Explain why this message is not safe to replay. The default text for a skipped message would advise
-				// filtering on its verdict, but most such messages would not run even then.
+				// Show why this message is not safe to replay. The default text advises a replay with a filter on the
+				// message's verdict, but such a replay would not run most of these tasks either.
 				shown.Detail = r.Why
 			}
 			report(shown, p.Total)

@@ -61,8 +61,8 @@ type Options struct {
 	MaxSubscribers int          // the limit on browsers that receive live updates
 	Log            *slog.Logger
 
-	// Workers reports the registered workers, and may be nil. The warning banner uses the report even if an error
-	// comes with it. Without an API, the workers page uses it too.
+	// Workers, if set, reports the registered workers for the warning banner. If API is nil, it also supplies the
+	// workers page. The banner ignores its error, and uses whatever report it returns.
 	Workers func(context.Context) (registry.Report, error)
 }
 
@@ -95,7 +95,7 @@ func New(o Options) (*Server, error) {
 	return &Server{opts: o, templates: templates, files: http.FileServerFS(assets), version: version, Live: newLive(o.MaxSubscribers), actions: newActions()}, nil
 }
 
-// Run sends live updates until ctx is cancelled, and then stops the running actions.
+// Run sends live updates until ctx is cancelled. It then stops any bulk actions that operators have started.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.actions.shutDown()
 	return s.Live.Run(ctx)

@@ -17,7 +17,7 @@ const (
 	// openRows is how many of the newest steps are visible. The others are collapsed, so that the page's
 	// forms stay near the top.
 	openRows   = 8
-	maxNamed   = 4   // the most steps that one sentence names
+	maxNamed   = 4   // a summary of more steps than this shows their number instead of their names
 	inlineData = 100 // a value with more characters is collapsed
 )
 

@@ -81,7 +81,8 @@ func (t task) Headline() string {
 		return cmp.Or(failureHeadlines[cmp.Or(t.Failure, &execution.Failure{}).Reason], "The message was dead-lettered")
 	case t.Waiting == nil && t.Next() != api.NextSignal:
 		return "The task is running"
-	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // t.Waiting is nil if the worker holds the claim while it waits for the signal
+	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal:
+		// A task can wait for a signal while a worker still holds its claim. t.Waiting is then nil.
 		return "Waiting for the signal “" + strings.Join(t.AwaitedSignals(), "” or “") + "”"
 	case t.Waiting.Reason == claim.WaitSleeping && t.Workflow != nil && t.Workflow.Pending.Name != "":
 		return "Sleeping at “" + t.Workflow.Pending.Name + "”"
@@ -123,7 +124,8 @@ func (t task) WaitDescription() string {
 	return w.Description
 }
 
-// Applied describes the task's effect for the dashboard. It never labels a running task "partial" or "unknown".
+// Applied describes the task's effect for the dashboard. For a running task, it words the effects "partial" and
+// "unknown" as progress, such as "The current call has no result yet."
 func (t task) Applied() string {
 	running, steps := t.Status == execution.Running, t.appliedSteps()
 	switch {
@@ -205,7 +207,7 @@ func (t task) Advice() string {
 	return ""
 }
 
-// Why explains why a replay of the task is or is not safe. It returns "" if the page already shows that advice.
+// Why explains why a replay of the task is or is not safe. It returns "" if other text on the page covers that.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
 	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {

@@ -81,7 +81,8 @@ func (s *Server) currentAlarms(r *http.Request) alarms {
 	if !outdated || s.opts.Workers == nil {
 		return cached
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bannerTimeout) // Other viewers share the cached result, so this request's cancellation must not stop the read.
+	// Other viewers share the cached result, so this request's cancellation must not stop the read.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bannerTimeout)
 	defer cancel()
 	report, _ := s.opts.Workers(ctx)
 	return s.banner.set(report)

@@ -30,8 +30,8 @@ func (d Dead) Ref() Ref {
 type DeadLetterQueue interface {
 	// Browse returns up to limit dead letters in sequence order, and locks none.
 	Browse(ctx context.Context, fromSequence int64, limit int) ([]Dead, error)
-	// Remove deletes dead letters. It returns those that may remain, in order, with the cause. To reach a dead
-	// letter, it locks every message ahead of it, so two concurrent calls obstruct each other.
+	// Remove deletes dead letters. If it fails, it returns the refs that may still be in the queue, in order. To reach
+	// a dead letter, it locks every message ahead of it, so two concurrent calls obstruct each other.
 	Remove(ctx context.Context, refs []Ref) (left []Ref, err error)
 	// Forwarded reports whether this is an ordinary queue that dead letters are forwarded to. Browse may then also
 	// return dead letters of other queues or subscriptions, with Foreign set.

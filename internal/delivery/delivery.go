@@ -20,7 +20,7 @@ const (
 	PropertyFailedRun          = "oneeffect-failed-run"    // the run that failed, as an encoded FailedRun
 	PropertyType               = "oneeffect-type"          // the task type of a dead letter without a claim
 	PropertyKey                = "oneeffect-key"           // the key of a dead letter without a claim
-	PropertyUnverifiedID       = "oneeffect-unverified-id" // "true" if the original MessageId may come from a tool that resubmitted the message
+	PropertyUnverifiedID       = "oneeffect-unverified-id" // "true" if Metadata.UnverifiedID is set
 	PropertyReceipts           = "oneeffect-receipts"      // identifies the receipts of an event that a projection rejected
 )
 
@@ -46,10 +46,11 @@ type Metadata struct {
 	OriginalID         string         // the producer's MessageId
 	OriginalIDType     string         // the AMQP type of OriginalID; empty for a string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
-	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, and in a replay
+	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does or if this is a replay
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
 	// UnverifiedID is set if OriginalID may not be the producer's MessageId. That happens if another tool resubmitted
-	// the message, perhaps under a new MessageId, before oneeffect had saved the first one in PropertyOriginalID.
+	// the message before oneeffect had saved the producer's MessageId in PropertyOriginalID. The tool may have assigned
+	// a new MessageId.
 	UnverifiedID bool
 }
 
@@ -60,7 +61,7 @@ type Delivery struct {
 	CorrelationID       string
 	Body                []byte
 	Count               int           // 1 on the first delivery
-	ConsecutiveFailures int           // for backoff; from the Settlement that scheduled this retry
+	ConsecutiveFailures int           // sets the backoff; copied from the Settlement that scheduled this retry
 	Hops                int           // how many workers in a row lacked the handler for this message
 	NotAfter            time.Time     // no attempt starts after this time; set if the message continues a workflow
 	InSession           bool          // the message blocks its session until it is settled

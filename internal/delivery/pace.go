@@ -4,7 +4,7 @@ import "context"
 
 type backgroundKey struct{}
 
-// InBackground marks ctx as belonging to background work, which every replica does on its own. Such work
+// InBackground marks ctx as belonging to background work that every replica runs, such as the reconciler. Such work
 // gets a smaller share of the Service Bus namespace's throttling credits than an operator's command does.
 func InBackground(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)

@@ -52,8 +52,8 @@ func (p *project) checksums(files map[string][]byte, lib library) checksums {
 	return sums
 }
 
-// checksum hashes a generated file without the project's name, which azure.yaml contains. The same
-// releasedChecksums therefore fit every project.
+// checksum hashes a generated file after removing the project's name, which azure.yaml contains. An unedited file then
+// has the same hash in every project, so that one list, releasedChecksums, fits them all.
 func (p *project) checksum(content []byte) string {
 	withoutName := strings.NewReplacer(`name: "`+p.Name+`"`, `name: ""`, "rg-"+p.Name+"-$", "rg--$")
 	return fileChecksum([]byte(withoutName.Replace(plainText(content))))

@@ -90,7 +90,8 @@ func (t Tool) moduleFiles(ctx context.Context, dir, module, source string, p *pr
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"README.md", ".gitignore", ".dockerignore", workflowFile} { // a new repository often has these
+	// A new repository often has these files already, so keep them instead of failing.
+	for _, name := range []string{"README.md", ".gitignore", ".dockerignore", workflowFile} {
 		if exists(filepath.Join(dir, name)) {
 			delete(files, name)
 			fmt.Fprintf(t.Stdout, "Kept the existing %s.\n", name)

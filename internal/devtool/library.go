@@ -150,8 +150,8 @@ func (t Tool) runGo(ctx context.Context, dir string, args ...string) ([]byte, er
 	return cmd.Output()
 }
 
-// findSource returns the oneeffect source directory, or "". It tries installedFrom, the parent of the binary's
-// directory, and the working directory. A release archive and "make build" both put the binary in SOURCE/bin.
+// findSource returns the oneeffect source directory, or "". It tries installedFrom, then the directory above the
+// binary's, then the working directory. A release archive and "make build" both put the binary in SOURCE/bin.
 func findSource(installedFrom string) string {
 	candidates := []string{installedFrom}
 	if binary, err := os.Executable(); err == nil {

@@ -55,7 +55,7 @@ func (t Tool) send(ctx context.Context, args []string) error {
 	defer func() {
 		limited, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = bus.Close(limited) // every send has already been acknowledged or reported
+		_ = bus.Close(limited) // an error loses nothing: every send has already succeeded or been reported as failed
 	}()
 	sender, err := bus.Sender(flags.Arg(0))
 	if err != nil {

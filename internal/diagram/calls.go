@@ -37,10 +37,10 @@ func (s *story) possibleCall(w who, m Moment) {
 	s.steps = append(s.steps, step{from: w, to: downstream, Arrow: call, key: wire.DescribeKey(sent.Sent), doubt: "possibly not sent"})
 }
 
-// unrecorded returns the step and idempotency key of a call that attempt m may have made without recording it, or the
-// zero value if they are not known. They are known only if m used the claim's current keys. In addition, either the
-// handler has only one step, or m is the newest attempt and the claim records the step that m was about to call
-// (StepSent.Unconfirmed).
+// unrecorded returns the step and idempotency key of a call that attempt m may have made without recording it. It
+// returns the zero value unless m used the claim's current keys and one of these holds:
+//   - The handler has only one step, and the task has not been replayed since m.
+//   - m is the newest attempt, and the claim records the step that m was about to call (StepSent.Unconfirmed).
 func (s *story) unrecorded(m Moment) (none wire.StepSent) {
 	c := s.t.Claim
 	if c == nil || len(c.Sent) == 0 || m.KeyRun != c.KeyRun {
@@ -53,8 +53,9 @@ func (s *story) unrecorded(m Moment) (none wire.StepSent) {
 	return none
 }
 
-// replayedSince reports whether a new run started after attempt m. If none did, the claim still shows the key that
-// m used: while a call's outcome is unknown, the key's format can change only in a new run (claim/C11).
+// replayedSince reports whether a new run started after attempt m. While a call's outcome is unknown, only a new run
+// can change the format of its idempotency key (claim/C11). So without a new run, the key in the claim is still the key
+// that m used.
 func (s *story) replayedSince(m Moment) bool {
 	attempts := slices.DeleteFunc(s.attempts(), func(e Moment) bool { return e.Fence < m.Fence || e.End == claim.EndResolved })
 	return slices.ContainsFunc(attempts[:max(len(attempts)-1, 0)], func(e Moment) bool { return strings.HasPrefix(e.End, claim.EndFailed) })

@@ -33,7 +33,7 @@ const (
 
 // The values of wire.PendingEntry.State.
 const (
-	stateStarted    = "started"  // a worker holds the claim, or held it last
+	stateStarted    = "started"  // a worker has acquired the claim and not released it
 	stateAccepted   = "accepted" // the downstream's operation has not finished
 	stateUnknown    = "unknown"
 	stateNotApplied = "not applied"

@@ -36,8 +36,9 @@ func (s *story) noted(i int, m Moment) {
 	}
 }
 
-// event draws the worker's event that probably caused history entry m. The arrow is inferred, because the
-// reconciler writes the same entry from the claim, without an event. A parent execution has no worker events.
+// event draws the worker's event that probably caused history entry m. The arrow is marked as inferred, because there
+// may have been no event: the reconciler writes the same entry after it reads the claim. Nothing is drawn for a parent
+// execution, which gets no events from workers.
 func (s *story) event(m Moment, label string) {
 	if s.t.Type != execution.TypeOrchestration {
 		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: label, Inferred: true})

@@ -60,7 +60,7 @@ type story struct {
 	steps   []step
 	workers []who
 	before  *Moment // the previous attempt
-	asked   bool    // byOperator has already drawn the arrow of the next operator action
+	asked   bool    // the next operator request in the history is already drawn; see byOperator
 }
 
 func (s *story) add(from, to who, a Arrow) {
@@ -134,7 +134,8 @@ func (s *story) diagram() Diagram {
 	return d
 }
 
-// maxKey is longer than any idempotency key that a worker records, including the header name.
+// maxKey limits the length of an idempotency key in a label, including the header name. No key that a worker records is
+// this long, so none is shortened.
 const maxKey = 500
 
 // maxName is the maximum length of a participant's name in the sequence diagram, in characters.
@@ -170,7 +171,8 @@ func (s *story) granted(i int, m Moment) {
 	take := Arrow{At: m.At, Label: fmt.Sprintf("claim %s · IN_PROGRESS%s", s.id, s.lease(m))}
 	if b := s.before; b != nil {
 		deliver.Label = "deliver " + s.id + " again"
-		switch next := m.Fence == b.Fence+1; { // next is false if another write to the claim raised the fence between the attempts
+		// next is true if this attempt directly follows attempt b: nothing else raised the fence between them.
+		switch next := m.Fence == b.Fence+1; {
 		case b.End == claim.EndExpired:
 			deliver.Label, deliver.Mark = deliver.Label+" · lease expired", Expired
 			take.Label = fmt.Sprintf("read %s → IN_PROGRESS, lease stale · take over, fence %d", s.id, m.Fence)
@@ -316,10 +318,11 @@ func (s *story) nextFence(i int) int64 {
 	return s.t.Claim.Fence + 1
 }
 
-// failed draws an attempt that ended in a failure. Either its own worker recorded the failure, or another process found
-// the claim abandoned and did so. That process raises the fencing token, which leaves a gap between this attempt's
-// token and the next. Despite a gap, the failure is drawn as the worker's own if the execution's history records it
-// with this attempt's token, or if the attempt's last call has an error.
+// failed draws an attempt that ended in a failure, and infers which process recorded that failure.
+//
+// A process that fails an abandoned claim raises the fencing token. So a skipped token after this attempt suggests that
+// another process recorded the failure. The attempt's own worker is drawn anyway if the execution's history has the
+// failure under the attempt's token, or if the attempt's last call has an error.
 func (s *story) failed(w who, i int, recorded bool) {
 	m := s.t.Entries[i]
 	reason := strings.TrimPrefix(m.End, claim.EndFailed)
@@ -352,8 +355,8 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder returns the process that ended attempt m because its worker was gone. The claim names only its latest writer,
-// so after a later write that process is unknown. finder then returns the lifeline of the claims container.
+// finder returns the process that found attempt m abandoned and ended it. The claim stores only its latest owner, so
+// that process is unknown once the fence has risen again. finder then returns the claims container instead.
 func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
 	case c == nil || c.Fence != m.Fence+1:

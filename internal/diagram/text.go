@@ -61,8 +61,8 @@ func aside(a Arrow) string {
 	return fmt.Sprintf("%4s %-12s", number, at)
 }
 
-// clock formats a time of day in UTC. It omits milliseconds from a time in whole seconds, such as a Cosmos DB
-// timestamp: with ".000", the event could seem to precede an earlier one of the same second.
+// clock formats a time of day in UTC. A time in whole seconds, such as a Cosmos DB timestamp, gets no milliseconds.
+// Otherwise an event at 10:00:00.900 would be shown as 10:00:00.000, and seem to precede one at 10:00:00.500.
 func clock(t time.Time) string {
 	if t.Nanosecond() == 0 {
 		return t.UTC().Format(time.TimeOnly)

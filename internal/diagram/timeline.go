@@ -58,8 +58,8 @@ type Claim struct {
 	KeyRun int             `json:"keyRun,omitzero"`
 	Sent   []wire.StepSent `json:"sent,omitempty"`
 
-	// Workflow is the journal, without results and signal values. If it is set, Keyed and KeylessStep
-	// describe only the pending step.
+	// Workflow is a workflow's journal, without step results and signal values. For a workflow, the fields Keyed and
+	// KeylessStep describe only the pending step.
 	Workflow *wire.Workflow `json:"workflow,omitzero"`
 }
 
@@ -99,7 +99,7 @@ type Moment struct {
 	End    string           `json:"end,omitzero"`   // if Source is FromClaim, how the attempt ended
 	// BusySeconds is how long the attempt's delivery had to wait because the claim was busy.
 	BusySeconds int `json:"busySeconds,omitzero"`
-	// LeaseSeconds is the attempt's lease if it differs from that of the next attempt, and otherwise 0.
+	// LeaseSeconds is the duration of the attempt's lease. It is set only if the next attempt had another duration.
 	LeaseSeconds int    `json:"leaseSeconds,omitzero"`
 	Detail       string `json:"detail,omitzero"`
 	// KeyRun is the run in which a replay or repair chose the attempt's idempotency keys. It is 0 for the original

@@ -32,7 +32,8 @@ func TestSchedule_SpacesTokensWhateverIsRequested(t *testing.T) {
 			now = now.Add(time.Duration(random.ExpFloat64() * float64(time.Second)))
 			o := order{count: 1 + random.IntN(50), from: now.Add(time.Duration(random.IntN(500)) * time.Millisecond), gap: interval * time.Duration(random.IntN(30)) / 10}
 			o.until = o.from.Add(lookAhead)
-			tokens := take(&s, interval*time.Duration(1+random.IntN(10)/9), o) // some workers have half the rate limit
+			// One request in ten doubles the interval, like a worker that is configured with half the rate limit.
+			tokens := take(&s, interval*time.Duration(1+random.IntN(10)/9), o)
 			if len(tokens) > o.count || slices.ContainsFunc(tokens, o.from.After) || slices.ContainsFunc(tokens, o.until.Before) {
 				t.Fatalf("seed %d: got %v for %+v", seed, tokens, o)
 			}

@@ -29,7 +29,8 @@ const (
 	maxLead = time.Second
 	// maxDisagreement is how far the estimated Service Bus time may differ from Cosmos DB's before Send corrects it.
 	maxDisagreement = 2 * time.Second
-	// clockLife is how long SetClock keeps an estimate of the Service Bus time while newer estimates lag behind it.
+	// clockLife is the age after which SetClock replaces its estimate of the Service Bus time with any new estimate.
+	// Until then, it accepts only an estimate that is further ahead.
 	clockLife = 10 * time.Second
 )
 
@@ -53,8 +54,8 @@ type Tokens struct {
 	callTook time.Duration // the average duration of a call; zero until the first response
 
 	nextReturn time.Time // the earliest time to schedule the retry of the next task that the rate limit postpones
-	// booked is the time that the calls of postponed tasks will need at the rate limit: one interval for each call.
-	// It covers the tasks that this worker has postponed since it last wrote the schedule.
+	// booked is how long the calls of postponed tasks will take at the rate limit, such as 2 s for 20 calls at 10 per
+	// second. It covers the tasks that this worker has postponed since it last wrote the shared Schedule.
 	booked time.Duration
 
 	offset   time.Duration // the broker's clock minus this process's
@@ -74,8 +75,9 @@ func New(rate message.Rate) *Tokens {
 	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
 }
 
-// ScheduleReturn chooses when to redeliver a task that cannot wait in this process for the rate limit. It reserves no
-// rate-limit token. ok is false if that time is more than limit away, because too many tasks were postponed earlier.
+// ScheduleReturn chooses when to redeliver a task that cannot wait in this process for the rate limit. Each such task
+// is scheduled after those that were postponed before it. No token is reserved. ok is false if the delay would exceed
+// the argument "limit".
 func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (at time.Time, ok bool) {
 	at = message.Latest(message.Latest(t.nextReturn, t.free), now)
 	if at.Sub(now) > limit {
@@ -154,7 +156,9 @@ type Demand struct {
 
 // Request is one attempt to reserve tokens of the rate limit that the workers share.
 type Request struct {
-	order                          // order.from is by this process's clock; Send computes order.until
+	// order specifies how many tokens to reserve, and in which period. The period's start (order.from) is by this
+	// process's clock. Send computes its end (order.until).
+	order
 	interval, offset, delay, ahead time.Duration
 	nextReturn                     time.Time
 	booked                         time.Duration
@@ -183,8 +187,9 @@ func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) 
 	if d.Waiting <= len(t.held)-t.assigned && t.used == 0 {
 		return nil, round / 4
 	}
-	// A rate-limit token that expires unused is lost to all workers. So space the tokens no closer than this worker
-	// can make calls, and reserve more tokens only while the worker uses all that it has and tasks are waiting.
+	// A token that expires unused is lost to all workers, so reserve only what this worker can use. The gap between
+	// tokens is at least the time that the worker needs between calls. The count grows only while the worker uses all
+	// its tokens and tasks are waiting.
 	gap := max(d.Pace, (t.lead+t.callTook)*11/10/time.Duration(d.Slots))
 	count := max(t.used, d.Ready, 1)
 	if overtakes {
@@ -206,9 +211,10 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	r.err = store.UpdateSchedule(ctx, taskType, func(s *Schedule, stored time.Time) bool {
 		now := time.Now()
 		broker := now.Add(r.offset).UTC()
-		// Correct the estimated Service Bus time by the clock of Cosmos DB. The estimate is based on a message's
-		// LockedUntil minus the lock duration, so it is off by whole seconds if the receiver has misjudged that
-		// duration. A slow response from Cosmos DB makes a correct estimate seem ahead, so allow for the response time.
+		// broker is the estimated Service Bus time, based on a message's LockedUntil minus the lock duration. It is off
+		// by whole seconds if the receiver has misjudged that duration, so correct it by the time of Cosmos DB
+		// (stored). That time is already old when a slow response arrives, so broker may also be ahead by the response
+		// time.
 		if wrong := broker.Truncate(time.Second).Sub(stored); wrong < -maxDisagreement || wrong > maxDisagreement+now.Sub(sent) {
 			broker = broker.Add(-wrong)
 		}

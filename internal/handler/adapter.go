@@ -7,8 +7,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Adapt converts a handler written against package message, as those in
-// cmd/worker/own.go are. It applies no defaults.
+// Adapt converts a message.Handler, such as those in cmd/worker/own.go, to a Handler. It applies no defaults.
 func Adapt(h message.Handler) *Handler {
 	d := h.Declaration()
 	adapted := &Handler{Type: d.Type, Limits: d.Limits, Retry: RetryPolicy{Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax}}
@@ -28,7 +27,8 @@ func Adapt(h message.Handler) *Handler {
 		}
 		if prober, ok := h.(message.Prober); ok {
 			step.Probe = func(ctx context.Context, after message.FailureClass) error {
-				// The failure class is empty before a worker's first call, but a Prober always expects one.
+				// The parameter "after" is the kind of failure that led to this probe. It is empty before a worker's
+				// first call, but a Prober always expects a value.
 				return prober.Probe(ctx, s.Name, cmp.Or(after, message.FailureUnavailable))
 			}
 		}

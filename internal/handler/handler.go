@@ -27,7 +27,8 @@ type Handler struct {
 
 	// Workflow, if set, decides which steps run. Steps then lists those known in advance, if any.
 	Workflow Workflow
-	// StepTimeout is the usual timeout of the steps that are not known in advance.
+	// StepTimeout is the default timeout of the steps that Workflow chooses as it runs. It is zero if Steps lists them
+	// all.
 	StepTimeout time.Duration
 }
 
@@ -57,12 +58,12 @@ type Step struct {
 
 	// These fields apply only to a workflow's steps.
 	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
-	NeedsValue bool // the workflow cannot continue without the result's value
+	NeedsValue bool // the workflow reads the step's Result.Value, and stops if there is none
 
 	// These fields apply only if the handler declares a fixed list of steps, and that list runs as a workflow.
 	//
-	// Listed is set for a step of that list. The journal then stores Digest with the step's result. Even after the step
-	// has finished, a worker whose step has another Digest does not continue the task.
+	// Listed is set for a step of that list. The journal then stores Digest with the step's result. A worker whose
+	// handler has a different Digest for the step does not continue the task, even if the step has finished.
 	Listed      bool
 	Last        bool     // the step's result is also the result of the task
 	Later       []string // the names of the steps after it
@@ -75,12 +76,14 @@ type Step struct {
 	// Entity is the queue or topic that the step sends to, if any.
 	Entity string
 
-	// Digest identifies the request (message.PlanDigest), or is empty. If a task may already have made this call, a
-	// worker continues the task only if its own step has the same Name, Idempotent and Digest.
+	// Digest is a hash of the step's declared request (message.PlanDigest), or empty. It detects a changed handler.
+	// Once a task may have made this call, a worker continues the task only if the step's Name, Idempotent and Digest
+	// are unchanged.
 	Digest string
 
 	Route Route
-	// Expects describes the value of the result, if later steps may read it.
+	// Expects is an example of the step's JSON result, if later steps may read that result. A value that an operator
+	// supplies in a resolve is checked against it.
 	Expects shape.Example
 
 	// HonoursContext promises that the functions below return as soon as their context is
@@ -89,9 +92,9 @@ type Step struct {
 
 	Call Func
 
-	// Prepare, if set, waits for what a non-idempotent call needs, such as an access token. It runs before
-	// callStarted is saved, so a crash during the wait does not make the outcome unknown. If it returns false, its
-	// outcome has the cause NotSent.
+	// Prepare, if set, waits for what a non-idempotent call needs, such as an access token. It runs before callStarted
+	// is saved, so a crash during the wait does not make the outcome unknown. If ready is false, o describes the
+	// failure and o.Cause is NotSent.
 	Prepare func(context.Context) (o Outcome, ready bool)
 
 	// Poll, if set, reads the state of an accepted operation once. It returns:
@@ -124,8 +127,9 @@ func (e *ProbeError) Error() string { return e.Description }
 // whether the lease was lost, the process is stopping or the timeout has passed.
 type Func func(ctx context.Context, c Call) Outcome
 
-// Middleware wraps a Func. kind is claim.KindCall, KindPoll or KindLookup. If the middleware calls next, the Outcome
-// that the middleware returns is ignored. If it does not, its Outcome decides only whether and when to retry.
+// Middleware wraps a Func. kind is claim.KindCall, KindPoll or KindLookup. A middleware that calls next cannot change
+// the result: its own return value is ignored. If it returns without calling next, its Outcome decides only whether and
+// when to retry.
 type Middleware func(ctx context.Context, kind string, c Call, next func(context.Context) Outcome) Outcome
 
 // Call is the input of a Func.
@@ -206,8 +210,8 @@ func (h Handler) WithDefaults() *Handler {
 	return &h
 }
 
-// WithDefaults fills the unset fields. If the argument is false, Attempts defaults to 1, so the first failure that
-// counts towards the retry limit is final.
+// WithDefaults fills the unset fields. The argument states whether the handler has anything that is safe to retry. If
+// not, Attempts defaults to 1, so the task fails after its first try.
 func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 	r.Implied = r.Implied || !retries && r.Attempts == 0
 	r.Attempts, r.BackoffMin, r.BackoffMax = message.RetryDefaults(retries, r.Attempts, r.BackoffMin, r.BackoffMax)

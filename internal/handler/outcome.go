@@ -45,15 +45,15 @@ func (k Kind) String() string { return message.Effect(k).String() }
 type Result struct {
 	Ref     string         // where the result can be found
 	Value   jsontext.Value // the response, if it is JSON and small
-	Omitted string         // sha256:… of a response that is too large to store
+	Omitted string         // replaces a Value that is too large to store: "sha256:" and the response's hash
 }
 
 // Operation identifies work that the downstream has accepted but not finished, so that Poll can query its status.
 type Operation struct {
 	Ref string // for example a URL; if Poll returns it empty, the stored Ref stays
 
-	// Digest is stored with Ref. A handler that leaves secrets out of Ref must put them back before it polls, and uses
-	// Digest to check the restored value.
+	// Digest is stored with Ref. If a handler leaves secrets out of Ref, it sets Digest to a hash of the full value.
+	// Before a poll, it puts the secrets back and compares the hashes, to detect a secret that has changed.
 	Digest string
 }
 

@@ -14,7 +14,7 @@ import (
 // Step describes the task and step for which a call is made.
 type Step struct {
 	Task       string // the execution's id, for spans
-	Name       string // equal for calls that share a circuit breaker
+	Name       string // identifies the step; calls with the same Name share a circuit breaker
 	AtMostOnce bool
 }
 
@@ -27,7 +27,7 @@ type Call struct {
 
 	mu       sync.Mutex
 	evidence evidence
-	last     result     // the result of the newest request that shows the downstream's health
+	last     result     // the result of the newest request that counts for the circuit breaker (see record.finish)
 	urls     []*url.URL // the URLs of the newest requests, which Redact masks
 	span     *span      // the newest request's span, left open so that End can add the call's outcome
 	ended    bool
@@ -52,9 +52,10 @@ func callOf(ctx context.Context) *Call {
 }
 
 // Correct checks a handler's outcome against the HTTP requests that the transport saw it send. If the outcome is "not
-// applied" but a request may have had an effect, the outcome becomes unknown (H2). Such an outcome keeps the handler's
-// choice of whether to retry, except that a handler.Conflict always requests a retry. Correct also adds the last HTTP
-// status, for the circuit breaker and the backoff.
+// applied" but a request may have had an effect, Correct changes it to unknown (H2). That leaves the handler's choice
+// of whether to retry as it is, unless the cause is handler.Conflict, which then always requests a retry.
+//
+// Correct also adds the last HTTP status, for the circuit breaker and the backoff.
 func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,8 +67,8 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 			o.Retry = cmp.Or(o.Retry, handler.Counted)
 		}
 	}
-	// Do not add a failure class to a final outcome. A class marks the failure as an outage of the downstream, so the
-	// task would be retried if the circuit breaker is open.
+	// Add a failure class only if the outcome requests a retry. A class marks the failure as an outage of the
+	// downstream. With a class, even a final failure would be retried if the circuit breaker is open.
 	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry != handler.Final && o.Status == c.last.status {
 		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
 	}
@@ -128,8 +129,9 @@ type record struct {
 func (c *Call) start(r *request, own bool) (*record, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// If an identical request is in flight, r is blocked only if r certainly belongs to this call and its whole body
-	// was hashed. Otherwise r may be another task's request, or another upload that starts with the same bytes.
+	// Block a repeat of a request whose outcome is unknown. A match with a request that is still in flight counts only
+	// if r certainly belongs to this call (own) and its whole body was hashed (r.exact). Otherwise r may be another
+	// task's request, or another upload that starts with the same bytes.
 	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
 		c.evidence.blockRepeat()
 		c.report.noteRefused()

@@ -35,7 +35,8 @@ func TestCorrect_OverrulesNotApplied(t *testing.T) {
 		for _, p := range test.paths {
 			_, _ = do(ctx, New(byPath, Options{}), "POST", "http://api/"+p, "{}", "")
 		}
-		// A final outcome must stay final, and must get no failure class, which could also cause a retry.
+		// call.Correct must not cause a retry. So Retry must stay Final, and Class must stay empty, because an outcome
+		// with a failure class can be retried too.
 		if o := call.Correct(handler.Outcome{Kind: handler.NotApplied}); o.Kind != test.want || o.Retry != handler.Final || o.Class != "" {
 			t.Errorf("%v: %+v, want %v", test.paths, o, test.want)
 		}

@@ -13,8 +13,9 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// Client sends the HTTP requests of one worker's Go handlers. An SDK in a handler may drop the call's context,
-// so the Client tracks the running calls. A request whose context identifies no call is attributed to all of them.
+// Client sends the HTTP requests of one worker's Go handlers. A request's context normally identifies the handler call
+// that sent it, but an SDK in a handler may drop that context. The Client therefore tracks the running calls, and
+// assumes that any of them may have sent such a request.
 type Client struct {
 	transport *Transport
 
@@ -97,7 +98,7 @@ func NewPool(concurrency int) *http.Transport {
 		MaxIdleConnsPerHost:    max(concurrency, minIdlePerHost),
 		IdleConnTimeout:        30 * time.Second, // shorter than the usual timeouts of load balancers
 		MaxResponseHeaderBytes: maxResponseHeader,
-		DisableCompression:     true, // YAML handlers decompress responses themselves, even those that were compressed without being asked.
+		DisableCompression:     true, // YAML handlers decompress any compressed response themselves
 		ForceAttemptHTTP2:      true,
 		// A timeout cancels only its HTTP/2 stream. Without pings, calls would keep
 		// using a connection that has gone silent.

@@ -18,8 +18,8 @@ import (
 // maxInspected is how many bytes of a request body are hashed to recognise a repeated request.
 const maxInspected = 64 << 10
 
-// fingerprint is equal for a request and its repeats. It omits the headers, in which SDKs
-// put retry counts, dates and signatures.
+// fingerprint identifies a request, so that a repeat can be recognised. It omits the headers, because those can differ
+// in a repeat: SDKs put retry counts, dates and signatures in them.
 type fingerprint struct {
 	method, url string
 	length      int64
@@ -53,7 +53,8 @@ func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, erro
 		q.closeBody()
 		return q, fmt.Errorf("read the request body: %w", err)
 	}
-	mediaType, params, _ := mime.ParseMediaType(q.Header.Get("Content-Type")) // an invalid type has no parameters
+	// The error can be ignored: an invalid Content-Type yields no parameters, and so no boundary.
+	mediaType, params, _ := mime.ParseMediaType(q.Header.Get("Content-Type"))
 	q.effectful = !RequestsToken(q.URL, mediaType, body)
 	if boundary := params["boundary"]; boundary != "" { // ignore a multipart boundary, which is random
 		body = bytes.ReplaceAll(body, []byte(boundary), nil)
@@ -85,7 +86,8 @@ func (r *request) peekBody() ([]byte, error) {
 	}
 	if r.exact = len(start) < maxInspected; r.exact {
 		r.closeBody()
-		r.Body = io.NopCloser(bytes.NewReader(start)) // net/http recognises an in-memory reader, and sends its bytes together with the headers.
+		// Use a plain in-memory reader, because net/http then sends the body together with the headers.
+		r.Body = io.NopCloser(bytes.NewReader(start))
 		return start, nil
 	}
 	r.Body = struct {

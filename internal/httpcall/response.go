@@ -28,9 +28,9 @@ type Response struct {
 	Body   []byte
 }
 
-// ReadResponse reads up to limit+1 bytes of the body into r.Body. If wrap is not nil, the body is read through it.
-// The reader "rest" returns the remaining bytes, and is nil if there is no body to read. An error means that r.Body
-// is incomplete.
+// ReadResponse reads up to limit+1 bytes of the body into r.Body. The extra byte shows that the body exceeds the limit.
+// If wrap is not nil, the body is read through it. The reader "rest" returns the remaining bytes, and is nil if there
+// is no body to read. An error means that r.Body is incomplete.
 func ReadResponse(raw *http.Response, limit int, wrap func(io.Reader) io.Reader) (r Response, rest io.Reader, err error) {
 	r = Response{Status: raw.StatusCode, Header: raw.Header}
 	if r.Status == http.StatusSwitchingProtocols || raw.Body == nil || raw.Body == http.NoBody {

@@ -65,8 +65,8 @@ func (s *Secrets) AddQuery(u *url.URL) {
 	}
 }
 
-// Add adds a credential to redact, without its prefix "Bearer ", "Basic " or "Token ". Copies of s are not
-// affected.
+// Add adds a credential to redact, without its prefix "Bearer ", "Basic " or "Token ". It appends to a new slice, so
+// that earlier copies of the Secrets value stay unchanged.
 func (s *Secrets) Add(credential string) {
 	for _, scheme := range []string{"Bearer ", "Basic ", "Token "} {
 		credential = strings.TrimPrefix(credential, scheme)

@@ -37,7 +37,8 @@ func do(ctx context.Context, via http.RoundTripper, method, url, body, key strin
 	return resp.StatusCode, err
 }
 
-// net/http must not resend a request that it has started to write, except a read without a key (httpcall/H1).
+// net/http must not resend a request that it has started to write. The exception is a read-only request without an
+// idempotency key (httpcall/H1).
 func TestTransport_DoesNotResendOnHTTP1(t *testing.T) {
 	for name, test := range map[string]struct {
 		method, body, key string
@@ -65,8 +66,8 @@ func TestTransport_DoesNotResendOnHTTP1(t *testing.T) {
 			}
 			server.Start()
 			defer server.Close()
-			// Leave two idle connections in the pool. With one, a resend would have to dial, and cancelling the context would
-			// be enough to stop it.
+			// Leave two idle connections in the pool, so that a resend finds one ready. That is the harder case for the
+			// Transport: a resend that has to dial can be stopped just by cancelling its context.
 			pool := NewPool(0)
 			defer pool.CloseIdleConnections()
 			fillPool(t, pool, server.URL)

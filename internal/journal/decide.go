@@ -19,10 +19,10 @@ type Observation struct {
 
 	Lookup          string        // describes the result of a lookup that did not find the effect
 	RetryLookup     bool          // a later lookup might still find the effect
-	LookupPostponed bool          // the lookup did not run, and nothing failed
+	LookupPostponed bool          // the lookup was skipped, as during shutdown, and does not count as failed
 	LookupAfter     time.Duration // the shortest wait before the next lookup
 
-	ownWait bool // the worker chose Outcome.After, not the downstream; set by Decide
+	ownWait bool // Outcome.After is the worker's own wait, not a downstream's Retry-After; set by Decide
 }
 
 // Conditions are the limits, settings and current time that Decide needs. All times are by the Service Bus clock.
@@ -34,7 +34,7 @@ type Conditions struct {
 	LastStep     bool // the step's result is also the result of the task
 	Retry        handler.RetryPolicy
 	Key          KeyWindow
-	LastCallLead time.Duration // the last retry is due this long before the usable key window ends
+	LastCallLead time.Duration // the last retry is due this long before Key.Usable() has elapsed
 
 	LostLeases int     // earlier attempts that ended without a write; they lengthen the backoff
 	Stopping   bool    // the worker is shutting down
@@ -81,7 +81,7 @@ type Pause struct {
 	NothingApplied bool       // this attempt did not apply the pending step
 	Accepted       *Operation // the next attempt polls this operation
 	Lookup         bool       // the next attempt looks up the effect
-	Postponed      bool       // with Lookup: this attempt's lookup does not count as failed
+	Postponed      bool       // this attempt skipped its lookup, which therefore does not count towards maxLookups
 	Suspended      bool       // the workflow sleeps or waits for a signal
 	HandlerChanged bool       // the workflow function differs from the journal
 	Description    string
@@ -102,7 +102,8 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 // Decide returns what the worker does after a call or poll of the pending step, such as continue with the next
 // step, complete the task or wait for a retry.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
-	// Check for a rejection before calling interpret, which marks other failures as Final too.
+	// Check now whether the downstream has rejected the call. interpret marks other failures as Final too, after which
+	// they would look like rejections.
 	rejected := o.Definite() && o.Class == ""
 	o.ownWait = o.Cause == handler.NotSent
 	o.Outcome = j.interpret(step, o)
@@ -144,8 +145,8 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	// Limit the wait, but allow it to end up to one backoff after the deadline. Retries that count towards
-	// retry.attempts continue after the deadline, and must stay spaced out.
+	// Cut the wait at the deadline, but always allow a full backoff. Retries that count towards retry.attempts continue
+	// after the deadline, and would otherwise come every second.
 	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
 	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
@@ -242,8 +243,9 @@ func (j *Journal) effectAfter(last handler.Kind) string {
 // step, including attempts that do not count towards the retry limit.
 func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	if c.Retry.BackoffMax == 0 && o.Cause == handler.NotSent && o.Class == "" && o.After == 0 {
-		// The request was not sent because of a fault in the worker itself, so no circuit breaker delays the retry. A
-		// handler that never repeats a call has no backoff either. Use the default backoff instead.
+		// Use the default backoff, because nothing else would delay this retry. A handler that never repeats a call has
+		// no backoff of its own. No circuit breaker applies, because a fault in the worker itself prevented the
+		// request.
 		c.Retry = c.Retry.WithDefaults(true)
 	}
 	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}

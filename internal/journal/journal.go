@@ -33,8 +33,8 @@ type Journal struct {
 
 	Workflow *Workflow // nil for a fixed list of steps
 	Signals  []Signal  // in order of arrival; they may precede the workflow's start
-	// SignalsFrom is the run in which an operator last replaced the payload, or 0. No wait consumes a signal of an
-	// earlier run; see Withholds.
+	// SignalsFrom is the run in which an operator last replaced the payload, or 0. Signals of earlier runs are not
+	// consumed, because they may be approvals of the old payload; see Withholds.
 	SignalsFrom int
 	Rounds      Rounds // zero until a workflow calls Continue
 
@@ -50,17 +50,16 @@ type Steps map[string]message.StepResult
 type Pending struct {
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
 	CallStarted bool
-	// Unrecorded is how many of the newest attempts may have made an idempotent call without recording its outcome.
-	// Nothing is saved before such a call, so even an attempt that wrote nothing may have made it. The value 1 covers
-	// only the running attempt, or the last one if none is running. A higher value means that an earlier attempt may
-	// have made the call too.
+	// Unrecorded counts the attempts, back from the newest, that may have made an idempotent call without recording its
+	// outcome. Nothing is saved before such a call, so even an attempt that wrote nothing counts. If the value is 1,
+	// only the newest attempt may have made such a call. If it is higher, an earlier attempt may have too.
 	Unrecorded int
 	// Accepted is the asynchronous operation that the step's call started. While it is set, the worker polls the
 	// operation and never repeats the call.
 	Accepted *Operation
 
 	Lookups int // lookups that failed
-	Retries int // attempts that ended in a wait; sets the backoff
+	Retries int // how many attempts ended in a wait for a retry; the backoff grows with this count
 
 	// In a fixed list of steps, all steps share FirstCallAt and Failures, so Finish does not reset them.
 	FirstCallAt time.Time // the time of the first call, which starts the key window
@@ -71,7 +70,7 @@ type Pending struct {
 type Operation struct {
 	Step      string    `json:"step,omitzero"`   // the step whose call was accepted
 	Operation string    `json:"operation"`       // what to poll; may be a signed URL, so do not display it
-	At        time.Time `json:"at"`              // when the call was accepted; the interval between polls grows from then on
+	At        time.Time `json:"at"`              // when the call was accepted; an older operation is polled less often
 	Digest    string    `json:"digest,omitzero"` // Digest lets a handler that leaves secrets out of Operation check that it has restored them correctly.
 }
 
@@ -89,8 +88,8 @@ type Failure struct {
 // Resolution records that an operator supplied the result of a step.
 type Resolution = wire.StepResolution
 
-// Supersede updates the journal when the claim gets a new fence, after which the previous holder can record nothing.
-// If that holder may have applied the pending step, the step's outcome remains unknown.
+// Supersede records that the claim has a new fence, so its previous holder can no longer store an outcome. If that
+// holder may have applied the pending step, Unrecorded grows, so that the step's outcome remains unknown.
 func (j *Journal) Supersede() {
 	if j.InDoubt() {
 		j.Pending.Unrecorded++
@@ -102,8 +101,8 @@ func (j *Journal) Supersede() {
 // StartAttempt records that a worker may now call the pending step.
 func (j *Journal) StartAttempt() { j.Pending.Unrecorded = max(j.Pending.Unrecorded, 1) }
 
-// Finish stores the result of the pending step, so that none of its calls has an unknown outcome any more. The
-// running attempt may then call the next step.
+// Finish stores the result of the pending step, and resets Pending for the next step. Unrecorded starts at 1, because
+// the running attempt may now call that step.
 func (j *Journal) Finish(step string, r message.StepResult) {
 	steps := make(Steps, len(j.Steps)+1)
 	maps.Copy(steps, j.Steps)
@@ -122,8 +121,8 @@ func (j *Journal) Pause(p Pause) {
 			pending.Lookups++
 		}
 	case !j.earlierDoubt():
-		// No non-idempotent call was made, so let the next attempt make it. CallStarted can be set without a call, for
-		// example if its write was not confirmed.
+		// Here the wait does not follow a non-idempotent call. CallStarted may still be set, for example if the worker
+		// skipped the call because saving CallStarted was not confirmed. Clear it, so that the next attempt may call.
 		pending.CallStarted = false
 		if p.NothingApplied {
 			pending.Unrecorded = 0

@@ -22,24 +22,24 @@ type Plan struct {
 // PlannedStep identifies the request of one step.
 type PlannedStep struct {
 	Name   string `json:"name,omitzero"`   // empty for a handler without steps
-	Digest string `json:"digest,omitzero"` // identifies the request; see handler.Step.Digest
+	Digest string `json:"digest,omitzero"` // a hash of the request's definition; see handler.Step.Digest
 	Lookup bool   `json:"lookup,omitzero"` // the step has a lookup; ignored when plans are compared
 
-	// AtMostOnce marks a non-idempotent step. It is set only if the plan has more than one such step.
+	// AtMostOnce marks a non-idempotent step if the plan has several. If it has only one, Plan.NonIdempotent names it.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
 
-	// The following fields describe a workflow's step, so that an operator's resolve can write the step's Entry. Listed
-	// and Last are set only for a step from a declared list. Without them, a resolve treats the step as one of a
-	// workflow written in Go, for which its rules are stricter.
+	// The following fields describe a workflow's step. When an operator resolves the step, they are used to write its
+	// Entry. Listed and Last apply only to a fixed list of steps that runs as a workflow. If they are unset, the
+	// stricter rules for resolving a step of a Go workflow apply.
 
 	Kind       Kind `json:"kind,omitzero"`       // KindStep, KindRead or KindUndo
 	Undoes     int  `json:"of,omitzero"`         // for KindUndo: the position of the undone step's journal entry, from 1
 	NeedsValue bool `json:"needsValue,omitzero"` // the workflow cannot continue without the result's value
-	Listed     bool `json:"listed,omitzero"`     // the step is from a declared list of steps that runs as a workflow
+	Listed     bool `json:"listed,omitzero"`     // the step belongs to a fixed list of steps
 	Last       bool `json:"last,omitzero"`       // the step's result is also the result of the task
 
-	// Route and Expects are shown to operators. A worker of release 0.3.0 does not update them, but it drops both
-	// fields when it writes the claim. So the stored values are never outdated.
+	// Route and Expects are shown to operators. A worker of release 0.3.0 drops both fields when it writes the claim,
+	// so they may be missing but are never outdated.
 
 	Route   handler.Route `json:"route,omitzero"`   // the downstream that the step calls, and how it sends the idempotency key
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read
@@ -64,8 +64,8 @@ func PlanOf(steps []handler.Step) Plan {
 // NoStep returns the plan of a workflow without a pending step.
 func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workflow: true} }
 
-// NextStep returns the plan of a workflow whose pending step is s. If s is a compensation, undoes is the position
-// in the journal, from 1, of the step that s undoes. Otherwise it is 0.
+// NextStep returns the plan of a workflow whose pending step is s. The argument "undoes" is 0 unless s is a
+// compensation. Then it is the journal position, from 1, of the step to undo.
 func NextStep(s handler.Step, undoes int) Plan {
 	plan := PlanOf([]handler.Step{s})
 	step := &plan.Steps[0]
@@ -125,8 +125,8 @@ func (j *Journal) CanLookUp() bool {
 // Adopt replaces the stored list of steps with p, the steps of the handler that now runs the task.
 func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
-		// No call has an unknown outcome, but InDoubt depends on the list of steps, and might return true with the new
-		// list. So reset Unrecorded before replacing the list.
+		// No call has an unknown outcome, but Unrecorded may still be set: InDoubt ignores it for a non-idempotent
+		// step, for example. Reset it, or InDoubt could become true merely because p declares that step idempotent.
 		j.Pending.Unrecorded = 0
 	}
 	if j.Plan = p; !p.Workflow {
@@ -135,16 +135,18 @@ func (j *Journal) Adopt(p Plan) {
 }
 
 // ChangedStep reports whether the current handler, whose steps are p, has changed too much to continue the task
-// (claim/C11). It names a step that was or may have been applied, and that the handler no longer has in the same form.
-// The name is empty for a handler without named steps, and for a workflow that has started but has had no effect.
+// (claim/C11). That is so if it has removed or altered a step that may already have been applied. ChangedStep also
+// returns that step's name. The name is empty for a handler without named steps, and for a workflow that has started
+// but has had no effect.
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 	switch {
 	case j.Workflow != nil:
-		return j.newestEffect(), !p.Workflow && j.begun() // a workflow's steps are checked later, as its function runs
+		// Check only that the handler is still a workflow. Its steps are compared later, as its function runs.
+		return j.newestEffect(), !p.Workflow && j.begun()
 	case p.Workflow:
 		return j.newestEffect(), len(j.Steps) > 0 || j.InDoubt() || j.Pending.Accepted != nil
 	}
-	if len(j.Steps) > 0 { // avoids the allocation of sorting an empty map
+	if len(j.Steps) > 0 { // only an optimisation: sorting the keys allocates even if the map is empty
 		for _, finished := range slices.Sorted(maps.Keys(j.Steps)) {
 			was, is := j.Plan.index(finished), p.index(finished)
 			if is < 0 || was >= 0 && p.Steps[is].Digest != j.Plan.Steps[was].Digest && !j.Resolved(finished) {
@@ -153,8 +155,8 @@ func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 		}
 	}
 	if n := len(j.Resolutions); j.Plan.Steps == nil && n > 0 {
-		// The claim did not list its handler's steps, so the operator may have resolved a later step than the failed one.
-		// Check that every step before the resolved one has finished.
+		// The claim does not list its handler's steps, so nothing stopped the operator from resolving a step that the
+		// task had not reached. Check that every step before the resolved one has finished.
 		if skipped, ok := j.firstUnfinished(p.Steps[:p.index(j.Resolutions[n-1].Step)+1]); ok {
 			return skipped.Name, true
 		}
@@ -185,8 +187,8 @@ func (j *Journal) newestEffect() string {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(j.Steps)), func(a, b string) int { return j.Plan.index(a) - j.Plan.index(b) })
 }
 
-// KeyDropped reports whether a call may have been made with an idempotency key, and a handler with the steps p
-// might repeat it without one. It applies only to a claim that does not list its handler's steps.
+// KeyDropped reports whether the handler with the steps p might repeat a call without the idempotency key that an
+// earlier attempt may have sent. It is always false if the claim lists its handler's steps.
 func (j *Journal) KeyDropped(p Plan) bool {
 	return j.Plan.Steps == nil && j.InDoubt() && !p.Idempotent && (j.Plan.Idempotent || j.Plan.NonIdempotent != p.NonIdempotent || p.severalNonIdempotent())
 }

@@ -9,9 +9,9 @@ import (
 
 // This file supports an operator's resolve, for a fixed list of steps and for a workflow.
 
-// FailedStep returns the step that an operator can resolve: the pending step, or else a finished step whose value
-// is unusable. The step's name is empty for a handler without steps, and for a workflow that failed between steps.
-// known is false if the task is not a workflow and its claim does not list its steps.
+// FailedStep returns the step that an operator can resolve: the pending step, or else a finished step whose value could
+// not be stored or read. The step's name is empty for a handler without steps, and for a workflow that failed between
+// steps. known is false if the task is not a workflow and its claim does not list its steps.
 func (j *Journal) FailedStep() (step PlannedStep, known bool) {
 	if step, pending := j.PendingStep(); pending || j.Workflow == nil || !j.Workflow.LacksValue() {
 		return step, j.Plan.Steps != nil || j.Workflow != nil
@@ -56,9 +56,9 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 	}
 }
 
-// Correctable reports whether an operator may replace the value with which a step was resolved. That is not
-// allowed while a later call, which may have used the value, has an unknown outcome. If the workflow may have
-// branched on the value, it is allowed only while the step is the last thing that the journal records.
+// Correctable reports whether an operator may replace the value with which a step was resolved. It is false while a
+// later call has an unknown outcome, because that call may have used the value. If the workflow may have branched on
+// the value, it is also false once the journal records anything after the step.
 func (j *Journal) Correctable(step string) bool {
 	switch w, i := j.Workflow, j.entryOf(step); {
 	case j.Effect() == EffectUnknown, w != nil && (w.UndoFinished || i < 0):

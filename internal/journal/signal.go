@@ -28,8 +28,8 @@ type Signal struct {
 	By    string    `json:"by,omitzero"`  // who sent the signal
 	Run   int       `json:"run,omitzero"` // the task's run when the signal was accepted
 
-	// Shared is set if the sender addressed the signal by a business key and a type from -type-from. Several tasks may
-	// match those, and at most one of them may consume the signal (claim/C31).
+	// Shared is set if the signal was addressed to a business key and to a type that -type-from derives. Several tasks
+	// can have that same key and type, but at most one of them may consume the signal (claim/C31).
 	Shared bool `json:"shared,omitzero"`
 
 	removedValue string // for a removed signal, the digest of its former Value; see SignalByID
@@ -72,8 +72,8 @@ func (s Signal) digest() string {
 	return hash(string(canonical)+"\x00"+message.Digits([]byte(s.Value)), 8)
 }
 
-// SignalCount returns how many signals the task has ever stored. A message that wakes the workflow carries this
-// count, which shows whether the message is older or newer than the claim.
+// SignalCount returns how many signals the task has ever stored. A wake-up message carries the count from when it was
+// sent. If a worker reads a claim with a lower count, that read came from a lagging replica.
 func (j *Journal) SignalCount() int { return j.Rounds.Removed + len(j.Signals) }
 
 // SignalByID returns the signal with the given id, or nil. A signal that was removed at the end of a round comes
@@ -107,8 +107,8 @@ func (j *Journal) RoomForSignal(size int) bool {
 	return len(j.Signals) < MaxSignals && size <= MaxValues
 }
 
-// SignalAt returns the oldest signal with the given name that the entries before index have not consumed. If the
-// entry at index consumed a signal of that name, the result is that signal.
+// SignalAt returns the signal for a wait at the given index of the journal: the oldest signal of that name that no
+// earlier entry has consumed. If the wait has already consumed a signal of that name, it gets the same one again.
 func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
 	consumed := 0
 	for _, e := range j.Workflow.Entries[:index] {

@@ -32,8 +32,9 @@ func TestEndOfWait_SignalWinsIfItWasAcceptedInTime(t *testing.T) {
 		"in time":                  {KindSignal, before, before, KindSignal},
 		"the worker is late":       {KindSignal, until, after, KindSignal},
 		"both are late":            {KindSignal, after, after, KindTimeout},
-		// The signal is dated after the timeout, which has not passed yet by the worker's clock. The signal must end the
-		// wait, because a claim cannot be released to wait for a signal that it already has.
+		// By the signal's timestamp the wait has timed out, but by the worker's clock it has not. The signal must end
+		// the wait. The worker cannot keep waiting, because a claim that already has the awaited signal cannot be
+		// released.
 		"the clocks differ":       {KindSignal, after, before, KindSignal},
 		"a sleep ignores signals": {KindSleep, before, before, ""},
 		"a sleep ends":            {KindSleep, before, until, KindSleep},

@@ -46,8 +46,8 @@ func (w *Timer) Quoted() string { return `"` + strings.Join(w.Names(), `" or "`)
 // Awaits reports whether a signal with this name ends the wait.
 func (w *Timer) Awaits(name string) bool { return slices.Contains(w.Names(), name) }
 
-// Entry returns the journal entry that records the end of the wait, or that the wait ignored signal s. s is zero
-// for a sleep or a timeout.
+// Entry returns the journal entry for the end of the wait. s is the signal that ended it, or zero for a sleep or a
+// timeout. With KindIgnored, the entry instead records that s did not end the wait.
 func (w *Timer) Entry(kind Kind, s Signal) Entry {
 	if s.Name == w.Name {
 		return Entry{Name: w.Name, Kind: kind}

@@ -25,7 +25,7 @@ const (
 type Workflow struct {
 	StartedAt time.Time `json:"startedAt"`        // when the round started; MaxDuration counts from here
 	Entries   []Entry   `json:"entries,omitzero"` // the finished steps, waits and calls of Workflow.Patched, in order
-	Wait      *Timer    `json:"wait,omitzero"`    // set while a wait is pending in place of a step
+	Wait      *Timer    `json:"wait,omitzero"`    // the pending sleep or wait for a signal, if any
 
 	// Routes lists each distinct route that the steps have used: where a call went, and how it sent its idempotency
 	// key. Entry.Route is a position in this list.
@@ -38,15 +38,15 @@ type Workflow struct {
 	// Undoing is the error of the workflow function. It is set when the first compensation
 	// starts, and no other step can run from then on.
 	Undoing string `json:"undoing,omitzero"`
-	// UndoFinished is set once the last compensation has run. Entries cannot show that, because a step may have
-	// several compensations.
+	// UndoFinished is set once the last compensation has run. Finding a compensation for each step in Entries would not
+	// prove that, because a step may have several.
 	UndoFinished bool `json:"undoFinished,omitzero"`
 
 	// Replayed is set when an operator replays the task. It is cleared once the workflow function, which runs again from
 	// its start, has reached the end of the journal.
 	Replayed bool `json:"replayed,omitzero"`
-	// ChangedAt is when the workflow function was first found to differ from the journal. It is cleared when a
-	// worker's function matches the journal again.
+	// ChangedAt is when a worker first found that its workflow code requests other steps than the journal records. It
+	// is cleared when a worker's code matches the journal again.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 
 	// Carrier is the original id of the message that last acquired the claim. That message, or a scheduled retry of
@@ -54,17 +54,17 @@ type Workflow struct {
 	// (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
 	// Overtook is set if the Carrier message acquired the claim although another message was expected to resume the
-	// workflow. Until that moment, workers were allowed to drop the Carrier message as a duplicate. If it was delivered
-	// twice, one of them may have done so, and it then cannot be dead-lettered if the task fails. So while Overtook is
-	// set, a failed task's other messages are not dropped.
+	// workflow. Until then, the Carrier message counted as a duplicate. If Service Bus delivered it twice, a second
+	// worker may therefore have dropped it, which leaves nothing to dead-letter if the task fails. So while Overtook is
+	// set, workers do not drop a failed task's other messages.
 	Overtook bool `json:"overtook,omitzero"`
 
-	// Message refers to a stored copy of the task's message, if a signal must send that copy to wake the workflow.
-	// It requires format version 4.
+	// Message refers to a stored copy of the task's message. It is set if the sender of a signal has to wake the
+	// workflow by sending that copy. It requires database format 4.
 	Message StoredMessage `json:"message,omitzero"`
 
-	// Changes counts how many of the changes queued by claim.Lease.Stage the journal already contains. When a claim
-	// write is repeated, this count prevents a change from being applied twice.
+	// Changes is the number of the last change that this journal contains. claim.Lease.Stage numbers the changes as it
+	// queues them, so that a repeated claim write does not apply a change twice.
 	Changes int `json:"changes,omitzero"`
 }
 
@@ -81,8 +81,8 @@ type Entry struct {
 	At     int64  `json:"at"`            // when it finished, in Unix seconds
 	Undoes int    `json:"of,omitzero"`   // for KindUndo: the position of the undone step's entry, from 1
 
-	// Digest identifies the step's request. It is set if the handler has a fixed list of steps and a worker
-	// applied this step.
+	// Digest identifies the step's request, so that a worker can detect that the request has changed. It is set only if
+	// the handler has a fixed list of steps, and is empty if an operator resolved the step.
 	Digest    string             `json:"digest,omitzero"`
 	Ref       string             `json:"ref,omitzero"`       // the id or URL of a step's effect
 	Value     string             `json:"value,omitzero"`     // the result's JSON as text, because Cosmos DB would rewrite numbers
@@ -101,7 +101,8 @@ type Entry struct {
 
 	// Problem says why an applied step lacks its value, or why an ignored signal does not decode.
 	Problem string `json:"problem,omitzero"`
-	// Expects is an example of the step's value. It is set only if an operator has supplied the value, or may do so.
+	// Expects is an example that shows the shape of the step's value. It is set only if an operator has resolved the
+	// step, or may have to because its value is unusable (see Problem).
 	Expects Example `json:"expects,omitzero"`
 }
 
@@ -148,8 +149,8 @@ func StoredName(name string) string {
 
 var unescaped = strings.NewReplacer(`"`, "'", `\`, "/")
 
-// keyName returns the part of an idempotency key that identifies a step. A name that is
-// not safe in a header or URL is hashed; no safe name contains "~".
+// keyName returns the part of an idempotency key that identifies a step. A name that is not safe in a header or URL
+// becomes "~" and a hash. That cannot collide with a safe name, which never contains "~".
 func keyName(step string) string {
 	if step == "" || message.CheckStep(step) == nil {
 		return step
@@ -241,9 +242,11 @@ func (j *Journal) Unsettled() bool {
 	return j.earlierDoubt() || j.Pending.CallStarted || j.Pending.Accepted != nil
 }
 
-// Binding returns the pending step or wait, and reports whether the workflow function must request that same one next
-// (claim/C16). A step that may have been applied is always binding. Any other step is binding if the journal has
-// entries and the task is not being replayed by an operator. A wait is binding except in such a replay.
+// Binding returns the pending step or wait. binding is true if the workflow function must request that same step or
+// wait next (claim/C16), which is the case for:
+//   - a step that may have been applied
+//   - any other step, if the journal has entries and no operator is replaying the task
+//   - a wait, if no operator is replaying the task
 func (j *Journal) Binding() (name string, kind Kind, binding bool) {
 	w := j.Workflow
 	if w.Wait != nil {

@@ -119,7 +119,8 @@ func TestEffect_OfAWorkflowWhoseWorkerDied(t *testing.T) {
 		j.Pending.CallStarted = test.started
 		j.Supersede()
 		j.StartAttempt()
-		j.Edit().Replayed = true // even after a replay, a step that may have been applied cannot be skipped
+		// Even after a replay, a step that may have been applied stays binding: the workflow cannot skip it.
+		j.Edit().Replayed = true
 		if _, _, binding := j.Binding(); j.EffectIfNotApplied() != test.want || binding != (test.want == EffectUnknown) {
 			t.Errorf("%s: effect %s, binding %t; want %s", name, j.EffectIfNotApplied(), binding, test.want)
 		}

@@ -53,8 +53,8 @@ type Compared struct {
 // Compares returns the expression's comparisons of an input field with integer literals, such as
 // ".status == 409".
 func (e *Expr) Compares(field string) (c Compared) {
-	// The search below matches by name alone, so it would take ".body | .status" for the input's status. Skip it if the
-	// expression cannot read the input's field.
+	// The search below matches fields by name alone, so it would mistake ".body | .status" for the input's .status. So
+	// do not search an expression that cannot read the input's field.
 	if !e.MayRead(field) {
 		return c
 	}

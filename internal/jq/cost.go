@@ -7,7 +7,7 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// cost is an estimate of what one operation allocates, in bytes, and of its other work.
+// cost is an estimate of what one jq operation needs: allocated memory in bytes, and CPU work in evaluation steps.
 type cost struct{ memory, steps int }
 
 const stepBytes = 16
@@ -20,7 +20,8 @@ func (c cost) plus(d cost) cost {
 // and args are the arguments or, for an operator, its operands.
 type estimator func(p *program, v Value, args []Value) cost
 
-// estimators maps the names of gojq's native functions to their estimates. Other public builtins use copyCost.
+// estimators has the cost estimators of gojq's native functions. Each key lists function names, separated by spaces. A
+// public builtin that is not listed uses copyCost.
 var estimators = map[string]estimator{
 	"type has error _break _allocator _alternative _required utf8bytelength": func(*program, Value, []Value) cost { return cost{} },
 
@@ -67,8 +68,8 @@ var estimators = map[string]estimator{
 }
 
 // estimatorOf returns the cost estimator of one of gojq's native functions. It returns nil for an unknown internal
-// function, whose name starts with "_". No default is safe for those, because a newer gojq may implement any builtin
-// with one.
+// function, whose name starts with "_". A newer gojq could move any builtin, however expensive, into such a function,
+// so no default estimate is safe.
 func estimatorOf(name string) estimator {
 	for names, estimate := range estimators {
 		if strings.Contains(" "+names+" ", " "+name+" ") {
@@ -158,7 +159,9 @@ func multiplyCost(_ *program, _ Value, args []Value) cost {
 			return cost{}
 		}
 	}
-	if c := read(args[1]); c.steps < tooMuch { // this check also limits the recursion of mergeCost
+	// The cost of reading a value is tooMuch if it is nested too deeply. So this check also limits mergeCost's
+	// recursion.
+	if c := read(args[1]); c.steps < tooMuch {
 		return c.plus(mergeCost(args[0], args[1]))
 	}
 	return cost{memory: tooMuch}
@@ -303,8 +306,8 @@ func searchCost(v, part Value) cost {
 }
 
 // sliceCost estimates the cost of a function whose result may be a slice of v. Such a result keeps all of v in memory.
-// So sliceCost also records v, unless it is a short string, and the next measurement of the memory in use counts all of
-// v for the slice.
+// So sliceCost adds v to p.meter.sliced, unless v is a short string. When the meter next measures the memory in use, it
+// counts a slice of v at the full size of v.
 func (p *program) sliceCost(v Value) cost {
 	if b := blockOf(v); b.size > 4*instructionBytes || b.size > 0 && TypeOf(v) == "array" {
 		p.meter.sliced = append(p.meter.sliced, b)
@@ -350,8 +353,8 @@ func (p *program) getPathCost(v Value, args []Value) cost {
 }
 
 // updateCost estimates the cost of an update at a path in v, which copies each array and object along the path. The
-// argument "skip" is the number of leading levels whose copies are left out of the estimate. A value that the same
-// assignment has already copied is also left out: gojq tracks those in allocator, and changes them in place.
+// first "skip" of those copies are not counted. Nor is a value that the same assignment has already copied: gojq lists
+// such values in allocator, and changes them in place.
 func updateCost(v Value, path []Value, skip int, allocator Value) (c cost) {
 	if len(path) > maxDepth {
 		return cost{memory: tooMuch}
@@ -405,8 +408,8 @@ func deletePathsCost(_ *program, v Value, args []Value) cost {
 	return c
 }
 
-// existing cuts a jq path before the first array index that is out of range in v. That keeps the estimated cost of
-// deleting the path low: unlike an assignment, a deletion does not grow the array.
+// existing cuts a jq path before the first array index that is out of range in v. It is used for deletions. For such an
+// index, updateCost would count the cost of growing the array, but a deletion never grows an array.
 func existing(v Value, path []Value) []Value {
 	for i, key := range path {
 		if index, ok := gojq.ToInt(key); ok && index >= length(v) {

@@ -21,8 +21,8 @@ import (
 // fallbackCause holds the first error that made an expression use the fallback.
 var fallbackCause atomic.Pointer[error]
 
-// Fallback returns nil if expressions run with the meter. Otherwise it returns the cause and the fix, which a
-// service should log once it has compiled its expressions.
+// Fallback returns nil unless expressions have to use the fallback described above. Its error states the cause and the
+// fix. A service should log that error once it has compiled its expressions.
 func Fallback() error {
 	if cause := fallbackCause.Load(); cause != nil {
 		return *cause
@@ -101,15 +101,17 @@ func (p probe) passes() bool {
 	return err == nil && string(Encode(got)) == p.want
 }
 
-// simpleBuiltins lists the jq builtins that allocate no more than a small multiple of their input. A builtin that
-// loops, such as map(f), passes only one element at a time to f. So f cannot copy a large value once per element.
+// simpleBuiltins lists the jq builtins that allocate no more than a small multiple of their input. That includes loops
+// such as map(f): f sees only one element at a time, so it cannot copy the whole input for each element.
 var simpleBuiltins = strings.Fields(requiredFunc + ` length type not has empty error select map map_values del keys
 	tostring tojson ascii_downcase ascii_upcase startswith endswith ltrimstr rtrimstr trim floor ceil round`)
 
-// amplifyingOperators can repeat or split a string, or compare every pair of elements of two arrays.
+// amplifyingOperators can cost far more than the size of their operands. In jq, * repeats a string, / splits a string,
+// and - compares every pair of elements of two arrays.
 var amplifyingOperators = []gojq.Operator{gojq.OpMul, gojq.OpDiv, gojq.OpSub, gojq.OpUpdateMul, gojq.OpUpdateDiv, gojq.OpUpdateSub}
 
-// maxSimpleLiteral limits a string literal, in bytes, because map could repeat it for each element.
+// maxSimpleLiteral is the longest string literal in a simple expression, in bytes. It is small because an expression
+// such as map("text") repeats the literal for each element.
 const maxSimpleLiteral = 128
 
 // isSimple reports whether the cost of each operation in a query is proportional to the size of its operands,
@@ -119,7 +121,8 @@ func isSimple(query *gojq.Query) bool {
 	visit(root, func(q *gojq.Query) {
 		simple = simple && len(q.FuncDefs) == 0 && !slices.Contains(amplifyingOperators, q.Op)
 	})
-	visit(root, func(q *gojq.Query) { simple = simple && len(q.Patterns) == 0 }) // a variable could be copied in a loop
+	// Reject variables, because a loop could copy one for each element, as in . as $x | map($x).
+	visit(root, func(q *gojq.Query) { simple = simple && len(q.Patterns) == 0 })
 	visit(root, func(f *gojq.Func) { simple = simple && slices.Contains(simpleBuiltins, f.Name) })
 	visit(root, func(s *gojq.Suffix) { simple = simple && !s.Iter })
 	visit(root, func(t *gojq.Term) {
@@ -127,7 +130,8 @@ func isSimple(query *gojq.Query) bool {
 	})
 	visit(root, func(s *gojq.String) { simple = simple && len(s.Str) <= maxSimpleLiteral })
 	visit(root, func(q *gojq.Query) {
-		if slices.Contains(assignments, q.Op) { // an assignment to an index could grow an array
+		// Allow assignments only to named fields. An assignment such as .[10000] = 1 could create a large array.
+		if slices.Contains(assignments, q.Op) {
 			visit(reflect.ValueOf(q.Left), func(i *gojq.Index) {
 				_, named := constantName(i)
 				simple = simple && named
@@ -164,8 +168,9 @@ func forks(query *gojq.Query) bool {
 }
 
 const (
-	chargeFunc = "_charge" // passes its input on, and charges the meter for it
-	// operandFactor is the most that a simple operation allocates for each byte of its operands as JSON.
+	// chargeFunc names a jq function that counts its input towards the evaluation's limits, and returns it unchanged.
+	chargeFunc = "_charge"
+	// operandFactor bounds the memory that a simple operation allocates, as a multiple of its operands' size in JSON.
 	operandFactor = 8
 )
 
@@ -214,8 +219,8 @@ func chargeOperands(query *gojq.Query) {
 		switch {
 		case !computes(q):
 		case slices.Contains(assignments, q.Op):
-			// The left side, as in .a.b = 1, is a path and not a value. In its place, count the assignment's input
-			// towards the limits, and also a new object for each step of the path.
+			// In an assignment such as .a.b = 1, the left side is a path, so it has no value to count towards the
+			// limits. Count the assignment's input instead, plus one new object for each step of the path.
 			steps := 0
 			visit(reflect.ValueOf(q.Left), func(*gojq.Index) { steps++ })
 			chargePath, _ := gojq.Parse(fmt.Sprintf("%s(%d)", chargeFunc, steps)) // cannot fail: the call is valid jq

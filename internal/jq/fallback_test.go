@@ -49,7 +49,8 @@ func TestFallback_RejectsAnExpressionThatAnInputCouldAmplify(t *testing.T) {
 	}
 }
 
-// inFallback evaluates an expression as if the self-test had failed.
+// inFallback evaluates an expression through gojq's public API. The package falls back to that API if its hooks into
+// gojq's internals fail selfTest.
 func inFallback(t *testing.T, e *Expr, input Value) (Value, error) {
 	t.Helper()
 	p, err := e.newProgram(ErrInternal)
@@ -94,7 +95,8 @@ func TestFallback_IsReportedOnceAnExpressionUsesIt(t *testing.T) {
 		t.Errorf("after a failed self-test: %v", err)
 	}
 	mustCompile(t, `.a`)
-	selfTest = passing // as if only this expression could not be instrumented
+	// Fallback must still report the expression that was just compiled, even if the self-test passes.
+	selfTest = passing
 	if err := Fallback(); !errors.Is(err, ErrInternal) {
 		t.Errorf("after compiling for the fallback: %v", err)
 	}
@@ -105,7 +107,8 @@ func TestFallback_ChargesForTheObjectsAlongAnAssignedPath(t *testing.T) {
 	if got, err := inFallback(t, e, rows(100, `{"n":%d}`)); err != nil || string(Encode(got)) != "100" {
 		t.Errorf("a short list: %s, %v", Encode(got), err)
 	}
-	if _, err := inFallback(t, e, rows(3000, `{"n":%d}`)); !errors.Is(err, ErrInternal) { // its objects take 100 MB
+	// With 3,000 rows, the nested objects that the assignment creates would take 100 MB, so it must fail.
+	if _, err := inFallback(t, e, rows(3000, `{"n":%d}`)); !errors.Is(err, ErrInternal) {
 		t.Errorf("a long list: error %v, want ErrInternal", err)
 	}
 }

@@ -13,10 +13,10 @@ import (
 type heap struct {
 	bytes, steps int
 	counted      *heap           // memory that is already counted elsewhere, and is left out; may be nil
-	blocks       map[uintptr]int // the size of each counted block by its last address, so s and s[i:] share an entry
+	blocks       map[uintptr]int // each counted block's size, keyed by its end address, which s and s[i:] share
 	pending      []Value         // arrays and objects still to visit; avoids recursion on deeply nested values
 	sliced       []block         // the strings and arrays of which a slice may exist; sorted, and without overlaps
-	allocators   []reflect.Value // gojq's sets of the copies made by jq assignments; see releaseCopies
+	allocators   []reflect.Value // for each jq assignment, gojq's set of the values that it copied; see releaseCopies
 }
 
 // block is the memory of a string or array. A slice of it keeps all of it in use.
@@ -49,7 +49,7 @@ func outermost(blocks []block) (outer []block) {
 	return outer
 }
 
-// compare returns 0 if the block contains the address.
+// compare returns 0 if the block contains the address, -1 if the block lies before it, and +1 if it lies after it.
 func (b block) compare(address uintptr) int {
 	return cmp.Compare(min(max(address, b.start), b.start+uintptr(b.size)-1), address)
 }
@@ -64,8 +64,8 @@ func (h *heap) widen(v Value) Value {
 	return h.sliced[i].value
 }
 
-// claim adds a block of memory to the total, and returns how many bytes at its start had not been counted before. The
-// rest was counted as part of a block with the same last address.
+// claim adds a block of memory to the total, and returns how many of its bytes had not been counted before. For
+// example, if the end of a string, s[10:], is already counted, claiming all of s adds only its first 10 bytes.
 func (h *heap) claim(start uintptr, size int) int {
 	last := start + uintptr(size) - 1
 	known := h.blocks[last]
@@ -144,7 +144,8 @@ func (h *heap) visit(v Value) {
 var valueType = reflect.TypeFor[Value]()
 
 func (h *heap) text(s string) {
-	if len(s) <= arrayBytes { // counting a short string twice is cheaper than tracking it in h.blocks
+	// Tracking a short string in h.blocks is not worth the cost, so a shared one is counted each time that it occurs.
+	if len(s) <= arrayBytes {
 		h.bytes += len(s)
 		return
 	}

@@ -113,14 +113,15 @@ func (m *meter) decode(d decoder, n *need) (Value, error) {
 }
 
 func unquote(raw jsontext.Value) string {
-	text, _ := jsontext.AppendUnquote(make([]byte, 0, 64), raw) // replaces invalid UTF-8
+	// Ignore the error for invalid UTF-8: AppendUnquote still returns the text, with those bytes replaced.
+	text, _ := jsontext.AppendUnquote(make([]byte, 0, 64), raw)
 	return string(text)
 }
 
-// An array of very short elements takes the most memory for its text, but such elements tend to repeat.
-// So after the first sharedAfter elements, elements with the same short text share one decoded value.
+// An array of very short elements, such as [{},{},{}], grows the most when it is decoded. But such elements tend to
+// repeat. So after the first sharedAfter elements, elements with the same short text share one decoded value.
 const (
-	sharedAfter = 1024 // elements; also the most distinct values that are kept for sharing
+	sharedAfter = 1024 // also limits how many distinct values are kept for sharing
 	sharedText  = 16   // the longest element text that is shared, in bytes
 )
 
@@ -141,7 +142,8 @@ func (m *meter) decodeArray(d decoder, n *need) (Value, error) {
 			}
 		}
 		if err == nil {
-			err = m.hold(slotBytes * 5 / 4) // append reserves up to a quarter of extra capacity
+			// Count the element's memory in the slice, plus a quarter for the spare capacity that append may reserve.
+			err = m.hold(slotBytes * 5 / 4)
 		}
 		if err != nil {
 			return nil, err

@@ -9,8 +9,9 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// need describes the parts of a value that an expression can observe, and that must therefore be decoded.
-// The zero need covers the value of a scalar, but only the type of an array or object. A nil need covers nothing.
+// need describes the parts of a JSON value that an expression can observe, and that must therefore be decoded. A nil
+// *need means that nothing is needed. An empty need means that a scalar is needed in full, but that of an array or
+// object only the type is needed.
 type need struct {
 	whole  bool
 	fields map[string]*need
@@ -70,7 +71,7 @@ func (e *Expr) NamedFields(field string) (names []string) {
 	if e.reads != nil && e.reads.fields[field] != nil {
 		names = slices.Collect(maps.Keys(e.reads.fields[field].fields))
 	}
-	// Also find the names in syntax that needOf does not analyse.
+	// e.reads lacks the names in jq syntax that needOf does not analyse, so search the syntax tree too.
 	visitSource(e, func(t *gojq.Term) {
 		if first, _ := constantName(t.Index); first == field && len(t.SuffixList) > 0 {
 			if name, ok := constantName(t.SuffixList[0].Index); ok && e.MayRead(field, name) {
@@ -115,8 +116,8 @@ func (n *need) appendPaths(paths [][]Index, path []Index) [][]Index {
 	for _, name := range slices.Sorted(maps.Keys(n.fields)) {
 		paths = n.fields[name].appendPaths(paths, append(path, Index{Name: name}))
 	}
-	// The jq builtins length and keys set n.items even if their input is an object. So report array elements only if
-	// the query reads something inside them.
+	// n.items alone does not show that the value is an array: the jq builtins length and keys set it too, and they also
+	// accept objects. So report array elements only if the query reads something inside them.
 	if n.items != nil && (n.items.fields != nil || n.items.items != nil) {
 		paths = n.items.appendPaths(paths, append(path, Index{Element: true}))
 	}
@@ -164,7 +165,8 @@ func (n *need) query(q *gojq.Query) *need {
 }
 
 func (n *need) term(t *gojq.Term) *need {
-	var computed *need // the parts of the term's input that computed indexes read, such as .k in .a[.k]
+	// An index can itself be an expression, such as .k in .a[.k]. computed collects what those expressions read.
+	var computed *need
 	for i := len(t.SuffixList) - 1; i >= 0; i-- {
 		switch suffix := t.SuffixList[i]; {
 		case suffix.Iter:
@@ -173,7 +175,7 @@ func (n *need) term(t *gojq.Term) *need {
 			var key *need
 			n, key = n.index(suffix.Index)
 			if key != nil && key != surface && i+1 < len(t.SuffixList) && t.SuffixList[i+1].Optional {
-				// A computed index f normally reads the term's input. With a "?", as in .a[f]?, it reads .a instead.
+				// In .a[f], the expression f reads the same input as .a does. But in .a[f]?, f reads the value of .a.
 				// That case is not analysed, so decode everything.
 				return whole
 			}
@@ -218,8 +220,8 @@ func (n *need) primary(t *gojq.Term) *need {
 	return whole
 }
 
-// index returns the parts of the JSON that must be decoded for the jq expression .[f]. indexed covers the value
-// that is indexed, and key covers the input of f.
+// index returns what must be decoded for an index operation, such as [.k] in .a[.k]. The first result is what is needed
+// of the indexed value (.a). The second is what the expression in the brackets (.k) needs of its own input.
 func (n *need) index(i *gojq.Index) (indexed, key *need) {
 	switch name, constant := constantName(i); {
 	case constant:

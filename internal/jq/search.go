@@ -18,7 +18,7 @@ var textSearches = map[string]func(text, part string) Value{
 				return found
 			}
 			position += utf8.RuneCountInString(text[:i])
-			_, size := utf8.DecodeRuneInString(part) // matches may overlap
+			_, size := utf8.DecodeRuneInString(part) // advance by only one character, because matches may overlap
 			found, text = append(found, position), text[i+size:]
 		}
 	},
@@ -44,7 +44,8 @@ func (p *program) searching(name string, search func(text, part string) Value, g
 			return general(v, args)
 		}
 		c := cost{steps: len(text)}
-		// strings.Count skips overlapping matches. At most len(part) matches start within each match that it counts.
+		// "indices" also returns overlapping matches, which strings.Count skips. At most len(part) matches start within
+		// each counted match, so multiplying by len(part) gives an upper bound for the cost.
 		if name == "indices" {
 			matches := min(times(strings.Count(text, part), len(part)), len(text))
 			c = c.plus(cost{times(matches, 2*slotBytes), times(matches, len(part)/stepBytes)})

@@ -58,8 +58,8 @@ func randomPath(r *rand.Rand) (path string, present, missing Value) {
 }
 
 func TestCompileStrict_RequiresEverySpellingOfAPath(t *testing.T) {
-	// The test also covers CompileKey, which is less strict. For CompileKey, a missing path is an error only if the
-	// path, as gojq prints it, matches this pattern.
+	// The test also covers CompileKey, which reports a missing path as an error only if it is a simple path, such as
+	// .a.b[0]. This pattern matches the simple paths, as gojq prints them.
 	released := regexp.MustCompile(`^\.[A-Za-z_]\w*(\.[A-Za-z_]\w*|\[\d+\])*$`)
 	places := []string{`%s`, `{k: %s}`, `[{k: {l: %s}}]`, `"a\(%s)"`, `@uri "\(%s)"`, `{"k\(%s)": 1}`}
 	for seed := range uint64(500) {

@@ -59,8 +59,9 @@ func Truthy(v Value) bool { return v != nil && v != false }
 // TypeOf returns jq's name for the type of v.
 func TypeOf(v Value) string { return gojq.TypeOf(v) }
 
-// remaining subtracts the approximate encoded size of v from room. It stops as soon as the result is negative,
-// because a value that refers to the same data many times can be far larger encoded than in memory.
+// remaining returns how many bytes of a size limit (room) are left after encoding v, approximately. The result is
+// negative if v is too large or too deeply nested. remaining stops as soon as the limit is exceeded, because a value
+// that refers to the same data many times can be far larger encoded than in memory.
 func remaining(v Value, room, depth int) int {
 	if depth < 0 {
 		return -1

@@ -69,7 +69,7 @@ func explainChange(body []byte) error {
 // Limits on the fields of an event that changes an entity, such as a stock item.
 const (
 	MaxName    = 128       // the maximum length of an entity name or request id, in bytes
-	MaxVersion = 1<<53 - 1 // Cosmos DB stores numbers as float64
+	MaxVersion = 1<<53 - 1 // Cosmos DB stores numbers as float64, which may round a larger integer
 )
 
 // CheckVersion validates the version of an entity.

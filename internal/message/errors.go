@@ -22,7 +22,7 @@ var (
 	ErrRefused = errors.New("refused")
 	// ErrPoison means that the message can never be processed.
 	ErrPoison = errors.New("poison message")
-	// ErrUpgradeRequired rejects a feature that processes of an earlier release would
-	// mishandle, for as long as they may share the database.
+	// ErrUpgradeRequired means that a feature cannot be used yet. Processes of an earlier release may still share the
+	// database, and would mishandle the feature.
 	ErrUpgradeRequired = errors.New(`replace all processes of the previous release, then run "taskctl upgrade"`)
 )

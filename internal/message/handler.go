@@ -13,8 +13,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Handler is the interface of the handlers that users write in cmd/worker/own.go. It and the types below must not
-// change. handler.Adapt converts a Handler for the worker, and package handler documents the rules.
+// Handler is the interface of the handlers that users write in cmd/worker/own.go. Their code depends on Handler and the
+// types below, so these must not change. handler.Adapt converts a Handler for the worker, and package handler documents
+// the rules.
 type Handler interface {
 	Declaration() Declaration
 	Call(ctx context.Context, c Call) Outcome
@@ -71,7 +72,7 @@ type Declaration struct {
 	Keyed      bool          // every step is idempotent
 	KeyWindow  time.Duration // the shortest key window of any step
 	Timeout    time.Duration // the longest timeout of any step
-	Attempts   int           // calls that may end with an unknown outcome before the task fails
+	Attempts   int           // the task fails after this many calls with an unknown outcome
 	BackoffMin time.Duration
 	BackoffMax time.Duration
 	Steps      []Step // empty if the task consists of a single call
@@ -162,19 +163,21 @@ type Call struct {
 	Payload jsontext.Value
 	Results map[string]StepResult // the results of the earlier steps, by name
 
-	// FirstCallAt is the start of the key window, in broker time. It is the same for
-	// every attempt that follows a call which may have been applied.
+	// FirstCallAt is the start of the key window, by the clock of Service Bus. Once a call may have been applied, all
+	// later attempts get the same value.
 	FirstCallAt time.Time
 	Operation   string // for Poll: Outcome.Operation of the accepted call
 	OriginalKey string // standalone mode: the key found in the message
-	// NewKey is set only if Key is empty, and an operator's replay or repair has chosen new keys. It is for a step that
-	// is not declared idempotent, but puts a key in its request anyway.
+	// NewKey is an idempotency key for a step that is not declared idempotent, but sends a key anyway. It is set only
+	// if Key is empty and an operator's replay or repair has chosen new keys.
 	NewKey string
 
-	OperationDigest string // for Poll: Outcome.OperationDigest of the accepted call; empty if an older worker stored it
+	// OperationDigest is for Poll: Outcome.OperationDigest of the accepted call. It is empty if a worker of an older
+	// release stored the operation.
+	OperationDigest string
 
 	Attempt int    // counts the acquisitions of the task's claim, from 1
-	Round   int    // from 1; a workflow's Continue starts the next
+	Round   int    // the workflow's round, from 1; each Continue adds 1
 	Source  Source // standalone mode: the task's message
 
 	// Barred, if set, returns why the call must no longer start, or "". A handler that has waited before its request,
@@ -276,8 +279,8 @@ const (
 // DefaultTimeout limits a call whose handler declares no timeout.
 const DefaultTimeout = 20 * time.Second
 
-// DefaultDeadline is how long a task may wait for a downstream, as during an outage, without the failed calls counting
-// against its retry limit.
+// DefaultDeadline is how long a task may wait for a downstream, for example during an outage. Such waiting does not
+// count against the task's retry limit.
 const DefaultDeadline = 24 * time.Hour
 
 // WithDefaults returns d with defaults for its unset timeouts and retry settings.
@@ -294,8 +297,8 @@ func (d Declaration) WithDefaults() Declaration {
 	return d
 }
 
-// RetryDefaults returns the attempts and the first and longest backoff, with defaults for
-// those that are zero. A handler that never retries has one attempt and needs no backoff.
+// RetryDefaults returns its last three arguments, with each zero replaced by its default. "first" and "longest" are
+// backoff delays. If "retries" is false, the default is one attempt and no backoff.
 func RetryDefaults(retries bool, attempts int, first, longest time.Duration) (int, time.Duration, time.Duration) {
 	if !retries {
 		return cmp.Or(attempts, 1), first, longest

@@ -49,8 +49,8 @@ func CheckSignal(name string) error {
 	return checkName("the signal name", name, MaxSignal, "._:-")
 }
 
-// Key returns the idempotency key of a call: the execution id, and the step if the task has
-// several. It omits the fence, so that every worker sends the same key.
+// Key returns the idempotency key of a call: "executionID", or "executionID/step" if the task has several steps. It
+// omits the fence, so that every worker sends the same key.
 func Key(executionID, step string) string {
 	if step == "" {
 		return executionID

@@ -100,18 +100,18 @@ func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) {
 		{"9007199254740991", ""},
 		{"9007199254740992", ""}, // 2^53 itself
 		{"-9007199254740992", ""},
-		{"9007199254740993", ""}, // as a float64 it would be 2^53
+		{"9007199254740993", ""}, // accepted, although a float64 would round it to 2^53
 		{"-9007199254740993", ""},
 		{"9007199254740994", ""},
 		{"9223372036854775807", ""},
 		{"-9223372036854775809", ""},
 		{"12345678901234567890123456789012345678901234567890", ""},
 		{"9007199254740992.0", ""},
-		{"9007199254740994.0", ""}, // its canonical form would be an integer beyond 2^53
+		{"9007199254740994.0", ""}, // accepted, although its canonical form is an integer beyond 2^53
 		{"1e16", ""},
 		{"-1E+20", ""},
-		{"9.99999999999999999e20", ""}, // as a float64 it is 1e21
-		{"1e21", ""},                   // canonical form 1e+21
+		{"9.99999999999999999e20", ""}, // accepted, although a float64 would round it to 1e21
+		{"1e21", ""},                   // the smallest power of ten above 1 whose canonical form has an exponent: 1e+21
 		{"-6.02214076e23", ""},
 		{"1.5", ""},
 		{"-0", ""},

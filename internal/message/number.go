@@ -14,16 +14,18 @@ import (
 
 const (
 	maxExact = 1 << 53 // a float64 represents every integer up to this one exactly
-	maxPlain = 1e21    // from here on, RFC 8785 writes an exponent
+	maxPlain = 1e21    // canonical JSON (RFC 8785) writes this and larger numbers with an exponent
 )
 
 // AllDigits is the result of Digits for a text whose canonical form rounds no number.
 const AllDigits = "all"
 
-// Digits returns a value that tells apart JSON texts which differ only in long decimals. Canonical rounds those,
-// so such texts have the same fingerprint. Store the value next to the fingerprint, and compare it with
-// SameDigits. It is not part of the fingerprint, so that every release computes the same fingerprint. The result
-// is empty for some invalid texts; Canonical reports why.
+// Digits distinguishes JSON texts that have the same fingerprint only because Canonical rounds long decimals, such as
+// 0.1 and 0.10000000000000000001. It returns a hash of the unrounded text, or AllDigits if nothing is rounded. It
+// returns "" for some invalid texts; Canonical reports why.
+//
+// Store the result next to the fingerprint, and compare it with SameDigits. It is kept separate so that every release
+// computes the same fingerprint.
 func Digits(text []byte) string {
 	rounded := false
 	for from, to := range Numbers(text) {
@@ -89,8 +91,8 @@ func HasLargeInteger(text []byte) bool {
 	return false
 }
 
-// largeInteger reports whether a JSON number is beyond 2^53 and is written as an integer, either as it is or in
-// canonical JSON (RFC 8785), which writes 1e18 with all its digits.
+// largeInteger reports whether a JSON number is beyond 2^53 and counts as an integer. A literal with a point or
+// exponent counts only if canonical JSON (RFC 8785) writes it as plain digits: 1e18 counts, but 1e21 does not.
 func largeInteger(literal string) bool {
 	if !strings.ContainsAny(literal, ".eE") {
 		whole, err := strconv.ParseInt(literal, 10, 64)
@@ -126,8 +128,8 @@ func exactNumber(literal string) string {
 	return sign + "0." + digits + "e" + exponent.String()
 }
 
-// splitNumber expresses a valid number as sign 0.digits × 10^exponent. digits has no
-// leading or trailing zeros.
+// splitNumber splits a valid number into its sign, significant digits and exponent. For example, -12.50 is -0.125 ×
+// 10^2, and gives "-", "125" and 2. The digits have no leading or trailing zeros.
 func splitNumber(literal string) (sign, digits string, exponent *big.Int) {
 	if rest, negative := strings.CutPrefix(literal, "-"); negative {
 		sign, literal = "-", rest

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// ClockStep is the resolution of Cosmos DB's clock. A deadline may count from the time, by that clock, at which an
-// operator replayed a task or resumed its type. Such a deadline can be up to ClockStep too early, so a worker extends
-// deadlines by ClockStep.
+// ClockStep is the resolution of Cosmos DB's clock. Some deadlines are computed from a Cosmos DB timestamp, such as the
+// time at which an operator replayed a task or resumed its type. That timestamp can be up to ClockStep too early, so a
+// worker extends deadlines by ClockStep.
 const ClockStep = time.Second
 
 // Within is context.WithTimeout, except that it creates no timer if ctx already expires within

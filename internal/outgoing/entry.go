@@ -39,11 +39,13 @@ type Pending struct {
 	Wait         int64  `json:"wait,omitzero"` // Wait is the number of seconds after the entry's last write, by Cosmos DB's clock, until a relay may send it.
 	Rejections   int    `json:"rejections,omitzero"`
 	Error        string `json:"error,omitzero"` // the error of the first rejection
-	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone, which makes a repeat of the batch fail
+	// Keep leaves the entry in the container as a tombstone after its message is sent. A repeat of the transactional
+	// batch that created the entry then fails with a conflict.
+	Keep bool `json:"keep,omitzero"`
 
 	Position Position `json:"position,omitzero"`
-	// OrderedWait is used instead of Wait for the entries of an ordered commit. A relay of release 0.3.0 ignores the
-	// order, but selects entries only by Wait, so it never sends these entries (outgoing/Q4).
+	// OrderedWait is used instead of Wait for the entries of an ordered commit. That hides them from a relay of release
+	// 0.3.0, which selects entries only by Wait and would send them out of order (outgoing/Q4).
 	OrderedWait int64 `json:"orderedWait,omitzero"`
 	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send this entry and those ordered after it
 }
@@ -78,7 +80,7 @@ func (d *Dispatcher) NewEntry(ctx context.Context, partitionKey string, m Messag
 
 func seconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 
-// diagnosticID is the name of traceparent in the Azure SDKs.
+// diagnosticID is the message property in which the Azure SDKs carry the W3C traceparent.
 const diagnosticID = "Diagnostic-Id"
 
 func traced(ctx context.Context, m Message) (Message, error) {

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	maxEntities       = 256 // maxEntities is how many queues and topics can at one time have a sender link, or be backing off after a failure.
+	// maxEntities limits the queues and topics that have a sender link or are backing off after a failure.
+	maxEntities       = 256
 	maxSendsPerEntity = 1024
 	closeTimeout      = time.Second
 	// linkLife is how long a sender link is used before it is replaced. A namespace that has failed over may keep

@@ -126,9 +126,11 @@ func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entr
 	return entries, next, err
 }
 
-// Reserve reports whether this relay should send e, and normally postpones e so that other relays skip it. For
-// entries that must be sent in order (a stream), Reserve writes nothing, and returns true only for the first entry
-// that it sees. Send then finds and reserves the start of that stream.
+// Reserve reports whether this relay should send e. An entry that is sent on its own is postponed in Cosmos DB, so that
+// other relays skip it.
+//
+// For entries that must be sent in order (a stream), Reserve writes nothing. It returns true only for the first entry
+// that it sees of each stream. Send then finds and reserves the start of that stream.
 func (s source) Reserve(ctx context.Context, e Entry) bool {
 	switch {
 	case s.senders.paused(e.Entity):
@@ -182,8 +184,8 @@ func (s source) sendAndDelete(ctx context.Context, stream []Entry) error {
 	return nil
 }
 
-// postpone logs that Service Bus has rejected a message. It stores the cause in the message's outbox entry, with a
-// longer wait before the next send.
+// postpone logs that Service Bus has rejected a message. After the first rejection, it also updates the message's
+// outbox entry: it stores the cause, and lengthens the wait before the next send.
 func (d *Dispatcher) postpone(ctx context.Context, e Entry, cause error) {
 	if e.Rejections == 0 { // after an earlier rejection, Reserve has already stored the longer wait
 		p := d.postponement(e)

@@ -16,8 +16,8 @@ import (
 // order. It is zero for an entry that is sent on its own.
 type Position struct {
 	Stream string `json:"stream"`
-	// Commit is the commit's number from the partition's counter item, or 0 if the outbox is not ordered. Concurrent
-	// commits may have the same number.
+	// Commit is the number of the transactional batch that stored the entry, or 0 if the outbox is not ordered. It
+	// comes from a counter item in the partition. Concurrent batches may get the same number.
 	Commit int64  `json:"commit"`
 	Batch  string `json:"batch"`
 	Index  int    `json:"index"` // the entry's index in its batch
@@ -36,8 +36,8 @@ func (m Message) CheckOrdered() error {
 	return nil
 }
 
-// stream returns the name of the group within which the message is sent in order: its queue or topic, a space, and
-// its session ID. That is unambiguous, because Service Bus entity names ignore case and have no spaces.
+// stream returns the name of the group within which the message is sent in order: its queue or topic, and its session
+// ID. Service Bus entity names ignore case. They contain no spaces, so a space is a safe separator.
 func (m Message) stream() string { return strings.ToLower(m.Entity) + " " + m.Session }
 
 func batchID(entries []Entry) string { return strings.TrimPrefix(entries[0].ID, IDPrefix) }
@@ -112,7 +112,9 @@ func selectRows[Row any](ctx context.Context, d *Dispatcher, columns string, s s
 	if s.token != "" {
 		o.SessionToken = &s.token
 	}
-	if s.first > 0 { // ordered commits rely on the session token, which works only with session consistency
+	// Only an ordered outbox has commit numbers above 0. It relies on the session token, which works only with session
+	// consistency.
+	if s.first > 0 {
 		o.ConsistencyLevel = new(azcosmos.ConsistencyLevelSession)
 	}
 	for {

@@ -26,8 +26,7 @@ func (v *visited) reset() {
 	v.streams = nil
 }
 
-// add marks the stream of e (the ordered entries for its entity and session) as visited. It reports whether this
-// is the first visit.
+// add marks the stream that contains e as visited. It reports whether this is the first visit.
 func (v *visited) add(e Entry) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -41,8 +40,8 @@ func (v *visited) add(e Entry) bool {
 }
 
 // relayStream sends all outbox entries that have the same partition, queue or topic, and session as the given entry. It
-// sends them in order, about a page at a time. It reserves only the first entry of each page, which is enough to stop
-// other relays from sending the rest.
+// sends them in order, about a page at a time. It reserves only the first entry of each page. That is enough, because
+// other relays also start with that entry, and stop if they cannot reserve it.
 func (s source) relayStream(ctx context.Context, due Entry) error {
 	now, token, err := s.readCounter(ctx, due.PartitionKey)
 	if err != nil {
@@ -50,8 +49,8 @@ func (s source) relayStream(ctx context.Context, due Entry) error {
 	}
 	page := selection{
 		partitionKey: due.PartitionKey, token: token, streams: []string{due.Position.Stream},
-		// Read only up to the last commit that readCounter saw. Its session token does not cover later commits, so a
-		// lagging replica could lack them.
+		// Read only up to the last commit that readCounter saw. The session token guarantees that the replica has those
+		// commits. A lagging replica could lack later ones.
 		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed),
 	}
 	commits, err := selectRows[int64](ctx, s.Dispatcher, "VALUE "+storedCommit, page)

@@ -27,8 +27,8 @@ var queryExpired = fmt.Sprintf("SELECT * FROM c WHERE %[1]s.createdAt < 0 AND %[
 
 var sweepPeriod = backoff.Policy{Min: time.Minute, Max: 10 * time.Minute, Early: 0.2}
 
-// tombstone is stored in place of the message ([Pending]) of a sent outbox entry that has Keep set. The entry's id
-// stays in use, so a delayed repeat of the transactional batch that created the entry fails with a conflict.
+// tombstone replaces the message ([Pending]) in an outbox entry after the send, if the entry's field Keep is true. The
+// entry's id stays in use, so a delayed repeat of the transactional batch that created it fails with a conflict.
 type tombstone struct {
 	PartitionKey string `json:"partitionKey"`
 	// CreatedAt is stored as a negative number. Queries can then tell tombstones from unsent entries by createdAt, the
@@ -43,9 +43,9 @@ func IsTombstone(document []byte) bool {
 	return json.Unmarshal(document, &e) == nil && (e.CreatedAt < 0 || e.ID == counterID)
 }
 
-// finish deletes the sent outbox entries of one partition. An entry that must block a repeat of its batch
-// is reduced to a tombstone instead. If commits is not 0, the same write stores it in the partition's counter item,
-// as the number of ordered commits that have been sent.
+// finish deletes the sent outbox entries of one partition. An entry that must block a repeat of its batch is reduced to
+// a tombstone instead. The parameter "commits" is the number of ordered commits that have been sent. Unless it is 0,
+// the same write stores it in the partition's counter item.
 func (d *Dispatcher) finish(ctx context.Context, sent []Entry, commits int64) error {
 	size := MaxOperations
 	if commits > 0 {

@@ -13,8 +13,8 @@ import (
 // maxTurn is the longest that a slow commit delays this process's next commit to the same partition.
 const maxTurn = time.Second
 
-// partition makes one process commit and send the ordered batches of one partition key one at a time. This only
-// avoids extra queries and duplicate sends: the messages would be in order anyway.
+// partition serialises this process's ordered commits to one partition key, and their sends. This only avoids extra
+// queries and duplicate sends: the messages would be in order anyway.
 type partition struct {
 	users      int // guarded by Dispatcher.mu
 	committing chan struct{}
@@ -47,16 +47,16 @@ func (d *Dispatcher) usePartition(key string) (p *partition, release func()) {
 // Turn is one attempt to commit a batch to an ordered outbox. It holds the lock that serialises this process's
 // commits to the partition. An unordered outbox uses a nil Turn.
 type Turn struct {
-	// Repeated is set by the caller if an earlier request, whose response was lost, has stored the outbox entries.
-	// The partition's commit counter, as this Turn read it, may then already include this commit.
+	// Repeated is set by the caller if an earlier request, whose response was lost, has stored the outbox entries. The
+	// commit counter that this Turn read may then already include this commit, so Turn.send does not add it.
 	Repeated bool
 
 	unlock       func()
 	timeout      *time.Timer // calls unlock after maxTurn
 	d            *Dispatcher
 	partitionKey string
-	// previous tracks the sends of this process's previous commit to the partition. If it is nil, there are none to
-	// wait for. The counts in the field "before" include that commit.
+	// previous tracks the sends of this process's previous commit to the partition, or is nil if there are none to wait
+	// for. The commit counter (Turn.before) is read after that commit, and so includes it.
 	previous *sending
 	before   counts
 	token    string

@@ -112,7 +112,8 @@ func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	others := []string{
 		"CreateDatabase", "NewDatabase", "CreateContainer", "GetQueueRuntimeProperties", // only for setup and load tests
 		"CreateQueue", "CreateTopic", "CreateSubscription", "GetQueue", "GetTopic", "GetSubscription", // probed through servicebus.Manager
-		"AcceptNextSessionForQueue", "AcceptSessionForQueue", "SendAMQPAnnotatedMessage", "GetSubscriptionRuntimeProperties", // each sends the same request as another SDK method that a probe calls
+		// Each method on the next line sends the same request as another SDK method that a probe calls.
+		"AcceptNextSessionForQueue", "AcceptSessionForQueue", "SendAMQPAnnotatedMessage", "GetSubscriptionRuntimeProperties",
 		"Delete", "Replace", "ID", "LockedUntil", // these send no request, or only share a name with an SDK method
 	}
 	for _, sdk := range []reflect.Type{
@@ -228,7 +229,8 @@ func (w workload) orchestrate() {
 	must(api.Submit(ctx, client.Submission{ExecutionID: "fan-out", Tasks: slices.Repeat([]client.Task{{Type: "task", Payload: []byte(`""`)}}, execution.GroupSize+1)}))
 	time.Sleep(25 * time.Minute)
 
-	w.RejectForms(http.StatusBadRequest) // makes the product send its simpler fallback requests too
+	// Make Cosmos DB reject requests such as conditional patches, so that their simpler fallbacks are recorded too.
+	w.RejectForms(http.StatusBadRequest)
 	_, err = api.Signal(ctx, "signalled", client.Signal{Name: "approval", Value: "yes"})
 	w.Must(err)
 	must(api.Cancel(ctx, "cancelled", "test"))

@@ -35,7 +35,7 @@ func (p *partition) rows(ctx context.Context, text string, key azcosmos.Partitio
 }
 
 func query(ctx context.Context, s *store) (string, bool, error) {
-	// The filter is on id, which is always indexed, so a large container is not scanned.
+	// The queries below select these items by id. That property is always indexed, so a large container is not scanned.
 	ids := []string{"a" + s.nonce, "b" + s.nonce}
 	p, remove := s.partition("query", ids...)
 	defer remove(ctx)
@@ -45,7 +45,8 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		if err != nil {
 			return "", false, err
 		}
-		now, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // if the header is missing, the queries find nothing
+		// An error needs no handling here: the time is then zero, so the queries find nothing and the probe fails.
+		now, _ = http.ParseTime(response.RawResponse.Header.Get("Date"))
 	}
 	if err := message.Pause(ctx, replication); err != nil {
 		return "", false, err
@@ -67,8 +68,8 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		within == 2 && across == 2 && old == 0, errors.Join(acrossErr, oldErr)
 }
 
-// feedHeaders is an SDK pipeline policy that copies headers from the context to a request. Its zero value is also
-// the context key of those headers. They set the position in the change feed, as the orchestrator's requests do.
+// feedHeaders is an SDK pipeline policy that sets a request's position in the change feed through HTTP headers, as the
+// orchestrator does. It takes the headers from the request's context, under the key feedHeaders{}.
 type feedHeaders struct{}
 
 func (feedHeaders) Do(r *policy.Request) (*http.Response, error) {

@@ -53,7 +53,7 @@ func constructs(sql string) (found []string) {
 			token = "parameter"
 		case token[0] >= '0' && token[0] <= '9':
 			token = "number"
-		case strings.HasPrefix(token, "c._"): // a system property
+		case strings.HasPrefix(token, "c._"): // a system property, such as c._ts, is listed under its own name
 		case strings.HasPrefix(token, "c.") && strings.Contains(token, "["):
 			token = "array element"
 		case strings.HasPrefix(token, "c.") && strings.Count(token, ".") > 1:

@@ -148,14 +148,15 @@ func TestSuppliedQueue_StopsAtTheFirstProbeThatAnotherReceiverTakes(t *testing.T
 	}
 }
 
-// An application's message arrives while a probe pauses, or waits for a message that must not arrive.
+// An application's message arrives in the middle of a probe. At that moment the probe is either pausing, or waiting to
+// confirm that no message is delivered.
 // Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
 func TestSuppliedQueue_DoesNotReceiveAMessageThatArrivesLater(t *testing.T) {
 	for _, seconds := range []time.Duration{1, 8, 13, 16, 20, 25, 28, 31} {
 		after := seconds*time.Second + 100*time.Millisecond
 		t.Run(after.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				const id = "preflight-checklist" // an application's message, although its id has the probes' prefix
+				const id = "preflight-checklist" // the application's MessageId, chosen to look like that of a probe
 				w.options.Queue = "probes"
 				ended := make(chan error, 1)
 				go func() {

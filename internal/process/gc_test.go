@@ -12,7 +12,7 @@ func TestTuneGC_RespectsGOGC(t *testing.T) {
 		env  Environment
 		want int
 	}{
-		{Environment{"GOGC=50"}, 100}, // TuneGC changes nothing, because the runtime reads GOGC itself
+		{Environment{"GOGC=50"}, 100}, // stays at the 100 set above, because TuneGC leaves GOGC to the runtime
 		{Environment{"GOMEMLIMIT=100MiB"}, gcPercent},
 		{nil, gcPercent},
 	} {

@@ -38,7 +38,7 @@ type Health struct {
 
 	mu         sync.Mutex
 	deliveries streak // the failed deliveries since the last successful one
-	retries    streak // failures of messages that had failed before, since work last finished
+	retries    streak // failures of messages that had failed before; reset when a delivery finishes work
 }
 
 // streak is a series of failed deliveries.

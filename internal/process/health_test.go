@@ -9,8 +9,9 @@ import (
 )
 
 func TestHealth_StalledByFailingDeliveries(t *testing.T) {
-	// Each character is a minute, which starts with a failure (x), a failed retry (X), finished work (o),
-	// a success that finishes nothing (n), a recovery (r) or no delivery.
+	// Each character is one minute, and says what happens at its start: a delivery fails (x), a retry fails (X), a
+	// delivery finishes its work (o), a delivery succeeds without finishing its work (n), Health.recovered is called
+	// (r), or nothing happens (.).
 	for history, stalled := range map[string]bool{
 		"xXnXnXnXn":          true,
 		"xXnXnXnXo":          false,

@@ -35,9 +35,9 @@ func TuneGC(env Environment) {
 	}
 }
 
-// LimitGarbage sets a soft memory limit that follows the memory in use, and never exceeds GOMEMLIMIT. Use it if the
-// live heap is sometimes large, because gcPercent would then let the heap grow to five times that size.
-// Lowering the GC percentage at such a time would take effect too late.
+// LimitGarbage keeps the runtime's soft memory limit above the memory in use, but never above GOMEMLIMIT. Use
+// it in a process whose live heap has peaks. Without it, gcPercent lets the heap grow to five times such a peak.
+// Lowering the GC percentage during the peak would take effect too late.
 func LimitGarbage() { adjustLimit(debug.SetMemoryLimit(-1)) }
 
 // adjustLimit sets the soft memory limit from the memory in use, and runs again after each garbage collection.

@@ -18,16 +18,17 @@ const (
 	registerRetry = 5 * time.Second
 )
 
-// KeepRegistered registers the process in Cosmos DB, and renews the registration in the background. Once ctx is
-// cancelled, the process is registered as draining instead of live. Call stop after the drain, to record the exit. If
-// the process is stalled, each renewal includes the cause. A failed registration is only logged as a warning. The first
-// registration is attempted before KeepRegistered returns, unless reachable is false because Cosmos DB could not be
-// reached.
+// KeepRegistered registers the process in Cosmos DB, and renews the registration in the background. If the process is
+// stalled, each renewal includes the cause. A failed registration is only logged as a warning.
+//
+// Pass reachable=false if Cosmos DB could not be reached; otherwise the first write is tried before KeepRegistered
+// returns. Once ctx is cancelled, the process is registered as draining. Call stop after the drain, to record the exit.
 func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setup registry.Setup, health *Health, reachable bool, log *slog.Logger) (stop func()) {
 	registrar, warned := db.Registrar(setup, s.ID, Version()), false
 	registrar.SetBuild(CurrentBuild().Registered())
 	retry, renewed := registerRetry, time.Now()
-	namespaces := 1 // the highest number of Service Bus namespaces seen to share this consumer name
+	// namespaces is the most Service Bus namespaces seen to share this consumer name. Each increase logs a warning.
+	namespaces := 1
 	renew := func(limit time.Duration) (next time.Duration) {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -60,7 +61,7 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 		wait = renew(registerTimeout)
 	}
 	if health.CheckSend != nil {
-		wait = 0 // run CheckSend at once, but in the background, so that it does not delay startup
+		wait = 0 // the background loop below then runs CheckSend at once, without delaying startup
 	}
 	draining, drained := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
@@ -85,8 +86,8 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	}
 }
 
-// registerShutdown writes a shutdown state to the registration. It ignores the cancellation of ctx, because a
-// cancelled write could still be applied after the next one.
+// registerShutdown records that the process is draining or has exited. It ignores the cancellation of ctx, because
+// Cosmos DB could still apply a cancelled write later: "draining" could then overwrite "exited".
 func registerShutdown(ctx context.Context, write func(context.Context) error, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), registerTimeout)
 	defer cancel()

@@ -10,8 +10,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// untilExpiry wraps a projection's state update, so that it rejects the event once the message has expired. An
-// expired duplicate is still completed, because the recorder checks for a receipt before it reports a rejection.
+// untilExpiry wraps a projection's state update, so that it rejects the event once the message has expired. An expired
+// duplicate of an applied event is not dead-lettered: the recorder finds the event's receipt before it reports the
+// rejection, so the message is completed.
 func untilExpiry(d delivery.Delivery, effect receipt.Effect) receipt.Effect {
 	if d.ExpiresAt.IsZero() {
 		return effect

@@ -21,7 +21,8 @@ func TestExpiry_AppliesNoEventButCompletesADuplicate(t *testing.T) {
 			t.Errorf("an expired event: %+v", s)
 		}
 		w.wantStock(10, 1)
-		for _, ttl := range []time.Duration{time.Second, 0} { // first an unexpired resend, then an expired duplicate
+		// Send the event again with time left to live, so that it is applied. Then send an expired duplicate.
+		for _, ttl := range []time.Duration{time.Second, 0} {
 			if s := w.projector.Handle(t.Context(), expiring(body, ttl)); s.Action != delivery.Complete {
 				t.Errorf("with %v to live: %+v", ttl, s)
 			}

@@ -30,7 +30,7 @@ func TestHandle_CompletesAfterReceiptIsStored(t *testing.T) {
 	})
 }
 
-// The effect may already be applied, but the message is retried until that is confirmed.
+// The write is applied, but its response is lost. The message is retried until a read confirms the write.
 // Invariant projector/P1: a message is completed only after its event's receipt is stored.
 // Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
 func TestHandle_RetriesUnconfirmedWrite(t *testing.T) {
@@ -40,7 +40,8 @@ func TestHandle_RetriesUnconfirmedWrite(t *testing.T) {
 		unreadable := w.arm(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.ScheduleRetry)
 		unreadable()
-		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete) // the response is lost, so the receipt is read back
+		// Responses to writes are still lost, but reads work again, so the projector finds the receipt.
+		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete)
 		lost()
 		w.wantStock(97, 10)
 	})
@@ -134,7 +135,9 @@ func TestHandle_WaitForMissingItemIsLimited(t *testing.T) {
 			if took := time.Since(start); took < least || took > least*5/4 {
 				t.Errorf("delivery %d waited for %v, want %v or a little more", nth, took, least)
 			}
-			if n := w.requests(); n > 3*(nth+1) { // each try reads the receipt, the stock item, and sometimes the Cosmos DB account's properties
+			// Each time the waiting event is retried, the projector reads the receipt, the stock item, and sometimes
+			// the Cosmos DB account's properties.
+			if n := w.requests(); n > 3*(nth+1) {
 				t.Errorf("delivery %d made %d Cosmos DB requests", nth, n)
 			}
 		}

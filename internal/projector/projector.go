@@ -42,9 +42,9 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	e.Effect = untilExpiry(d, e.Effect)
 	decision, err := p.record(ctx, d, e)
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
-		// The item is missing, and the event that creates it may still be queued. After an outage, that event may have
-		// failed as often as e, and may still be waiting for its retry. So the more deliveries e has had, the longer it
-		// waits: on its third delivery, e is retried in place up to three times, each time after a backoff.
+		// The item is missing, so wait for the event that creates it, which may still be queued. After an outage, that
+		// event may have failed as often as e, and may still be waiting for its retry. So the wait grows with e's
+		// delivery count: on its third delivery, e is retried in place up to three times, each time after a backoff.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return d.ByExpiry(delivery.InPlace(wait))
@@ -55,7 +55,9 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 		s.Receipts = d.ReceiptsWith(p.ref(e.DecidedAs(decision)))
 	}
 	if s.Action != delivery.ScheduleRetry {
-		err = nil // a rejected event is not a failure of the process, and its error may quote the event
+		// Keep this error out of the process's health status. A rejected event is not a failure of the process, and the
+		// error may quote the event.
+		err = nil
 	}
 	return s.WithResult(decision.Class == receipt.Applied, err)
 }

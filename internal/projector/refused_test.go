@@ -15,7 +15,7 @@ import (
 )
 
 // If Cosmos DB refuses a write's content (400 or 413), the event is dead-lettered (projector/P2), and a webhook gets
-// 422 (projector/P6). After the other errors, the event is retried, and a webhook gets 503 (projector/P3).
+// 422 (projector/P6). After an error such as 403 or 429, the event is retried, and a webhook gets 503 (projector/P3).
 func TestRefusedWrite_OnlyInvalidContentIsFinal(t *testing.T) {
 	for status, final := range map[int]bool{400: true, 413: true, 401: false, 403: false, 404: false, 408: false, 429: false, 503: false} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
@@ -61,7 +61,7 @@ func (w *world) useContainer(uniqueKey, document string) {
 }
 
 // In a user's container, an event is dead-lettered as WriteRefused if its write violates a unique key, or if another
-// program's document is in the place of its item (projector/P2).
+// program's document already has the id of the projection's state document (projector/P2).
 func TestRefusedWrite_UserContainer(t *testing.T) {
 	for name, test := range map[string]struct {
 		uniqueKey, document string

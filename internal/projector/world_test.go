@@ -36,7 +36,8 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}, NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
 		w := &world{Fixture: f, t: t, db: f.OpenCosmos("projector-1"), log: &strings.Builder{}}
-		// Make the SDK read the account now, because that first read ignores the timeouts under test (cosmos/K7).
+		// The SDK's first request reads the account's metadata (cosmos/K7), and that read ignores the timeouts that
+		// these tests check. Calling Setup on w.db gets the read done before the test starts.
 		f.Must(w.db.Setup(t.Context()))
 		counters, err := projector.NewCounters(noop.Meter{})
 		if err != nil {

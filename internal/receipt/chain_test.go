@@ -17,8 +17,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Three events are duplicated, replayed, and repaired to each other's entities and keys. Deliveries interrupt
-// each other at any request, and responses are lost. Then an operator clears the dead letters.
+// Three events are duplicated, replayed and repaired at random. A repair may give an event the entity and key of
+// another event. Deliveries interrupt each other at any request, and responses are lost. Then an operator clears the
+// dead letters.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_AnyHistoryAppliesEachEventOnce(t *testing.T) {
 	for seed := range uint64(1000) {
@@ -86,7 +87,8 @@ func (h *repairHistory) step() {
 		h.deliver(restored, accept)
 	case n < 4 && len(h.dead) > 0: // a replay, which removes the dead letter
 		i := h.random.IntN(len(h.dead))
-		if f := h.dead[i]; f.edited { // replaying an unedited original equals a duplicate, which other cases cover
+		// Replay only an edited message. Replaying an original would only deliver it again, as the case n == 0 does.
+		if f := h.dead[i]; f.edited {
 			h.dead = slices.Delete(h.dead, i, i+1)
 			h.deliver(f, accept)
 		}

@@ -47,8 +47,10 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.record(w.recorder("projector-1"), add("deposit", 5), "A", receipt.Applied)
-		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // this process's replica still lacks the deposit
-		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // a duplicate, not a rejection, although the balance is now too low
+		// projector-2 reads from a lagging replica that lacks the deposit, but must not reject the withdrawal.
+		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)
+		// The balance is now too low for the withdrawal, but repeating it counts as a duplicate, not a rejection.
+		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate)
 		_, err := w.recorder("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
 		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
 			t.Errorf("got %v, want a rejection", err)
@@ -134,7 +136,8 @@ func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) {
 	}
 }
 
-// If a projection computes its own keys, an event's key under an earlier release can equal its current key.
+// If a projection computes its own keys, an event's key under an earlier release can equal its current key. The
+// recorder must not then mistake the receipt that it has just written for a receipt of that release.
 // Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
 // Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release
 // or setting gave it.
@@ -142,7 +145,7 @@ func TestRecord_DoesNotTakeItsOwnReceiptForAFormerOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		e := add("same", 5)
 		e.Formers = []receipt.Former{{Event: e}}
-		// Lose the response to the second batch, the write. The first batch looks for the former receipt.
+		// Record sends one batch to look for the former receipt, and a second to write. Drop the second response.
 		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Nth: 2})
 		w.record(w.recorder("projector-1"), e, "A", receipt.Applied)
 		w.wantStock(5, 0, 1)

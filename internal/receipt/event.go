@@ -28,7 +28,7 @@ var ErrNoItem = errors.New("the item does not exist")
 // Nothing is written.
 type Rejection struct {
 	Reason string // the dead-letter reason
-	Err    error  // may quote the event or the state
+	Err    error  // the cause; it may quote the event or the state, so it is not safe to log
 }
 
 // WriteRefused is the Rejection.Reason when Cosmos DB refuses a write because of its content. Unlike an outage or a

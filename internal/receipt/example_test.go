@@ -31,8 +31,7 @@ func ExampleDecide() {
 	// stale version 11 found 12 gap 0 delta -5 stock 96
 }
 
-// One event is delivered twice, under two transport ids: it has one receipt, and the
-// stock goes down once.
+// One event is delivered twice, in messages with different ids. It gets one receipt, and the stock goes down once.
 func ExampleRecorder() {
 	f := fixture.ForExample(fixture.Options{})
 	defer f.Close()

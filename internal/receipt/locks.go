@@ -21,8 +21,8 @@ type waiter struct {
 	granted chan *Stored // buffered, so that unlock never blocks
 }
 
-// lock waits for an entity's lock. It returns the entity's state document as the previous holder left it, or nil.
-// That saves a read. If the document is outdated, the next write's ETag check fails.
+// lock waits for an entity's lock. To save a read, it returns the entity's state document as the previous holder left
+// it, or nil. An outdated document does no harm, because a write that is based on it fails the ETag check.
 func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*Stored, error) {
 	w := l.enqueue(entity, version)
 	if w == nil {
@@ -42,7 +42,8 @@ func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*
 	return nil, context.Cause(ctx)
 }
 
-// enqueue acquires the entity's lock and returns nil if the lock is free. Otherwise it queues and returns a waiter.
+// enqueue requests the entity's lock. If the lock is free, enqueue acquires it and returns nil. Otherwise it adds a
+// waiter to the lock's queue, and returns that waiter.
 func (l *entityLocks) enqueue(entity string, version int64) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,8 +28,8 @@ func (d arrival) event(t *testing.T, sku string) receipt.Event {
 	}})
 }
 
-// model predicts the result of each delivery without using product code. It looks for the event's key first, and stores
-// the receipt and the effect in one step. Only an event with a higher version changes the stock.
+// model predicts the result of each delivery without using product code. An event with a known key is a duplicate or a
+// conflict. Any other event is recorded, and changes the stock only if its version is above the stock's.
 type model struct {
 	stock, version int64
 	seen           map[string]arrival // accepted logical events by key

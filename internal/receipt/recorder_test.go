@@ -61,13 +61,13 @@ func TestRecord_CostsOneReadAndOneBatch(t *testing.T) {
 		w.record(b, e, "A", receipt.Applied)
 		w.wantRequests("projector-1", "read 200", "batch 200")
 
-		w.resetRequests() // next: a redelivery, which has Redelivered set
+		w.resetRequests() // with Redelivered set, Record reads the receipt first, and needs no batch
 		if _, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: true}); err != nil {
 			t.Error(err)
 		}
 		w.wantRequests("projector-1", "read 200")
 
-		w.resetRequests() // next: a duplicate, which does not have Redelivered set
+		w.resetRequests() // without Redelivered, Record detects the duplicate only when its batch fails
 		w.record(b, e, "B", receipt.Duplicate)
 		w.wantRequests("projector-1", "read 200", "batch 207", "read 200")
 
@@ -84,7 +84,7 @@ func TestRecord_StaleEventWritesOnlyReceipt(t *testing.T) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		late := reservation(t, 9, named("R-1000"))
 		w.record(b, late, "B", receipt.Stale)
-		w.record(b, reservation(t, 10, named("R-1002")), "C", receipt.Stale) // an equal version is not greater
+		w.record(b, reservation(t, 10, named("R-1002")), "C", receipt.Stale) // a version equal to the item's is stale too
 		w.wantStock(97, 10, 4)
 		_, receipts := w.documents("sku-42")
 		r := receipts[late.Key]
@@ -129,7 +129,8 @@ func TestRecord_StoresGapInNextReceipt(t *testing.T) {
 		if _, receipts := w.documents("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
 			t.Errorf("the receipt is %+v, want a gap of 3 after version 9", receipts[key])
 		}
-		w.record(b, count(t, 14, 80), "B", receipt.Applied) // a stock count sets the stock, which corrects for the gap
+		// A stock count sets the stock to an absolute value, so the three missed events no longer matter.
+		w.record(b, count(t, 14, 80), "B", receipt.Applied)
 		w.wantStock(80, 14, 3)
 	})
 }
@@ -199,7 +200,8 @@ func TestRecord_IdentifiesOwnReceiptByNonce(t *testing.T) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 		other, e := w.recorder("projector-2"), reservation(t, 10)
 		wait := w.whenReached(rule, func() { w.record(other, e, "A", receipt.Applied) }, control.Release{Action: "drop"})
-		w.record(b, e, "A", receipt.Duplicate) // the other projector wrote the receipt, though with the same delivery id
+		// Both projectors use the delivery id "A", so only the nonce shows that projector-2 wrote the receipt.
+		w.record(b, e, "A", receipt.Duplicate)
 		wait()
 		w.wantStock(97, 10, 2)
 	})
@@ -295,7 +297,7 @@ func TestRecord_CorrectWithLaggingReplica(t *testing.T) {
 	})
 }
 
-// Record's attempts are limited (receipt/R9), but they outlast 30 throttled writes.
+// Record makes a limited number of attempts (receipt/R9), but it still succeeds after 30 throttled writes.
 func TestRecord_RetriesThrottledWrites(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.arm(control.Rule{Match: control.Match{Client: "projector-1", Operation: "batch"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(20 * time.Millisecond), Times: 30})
@@ -324,8 +326,7 @@ func TestRecord_GivesUpDuringOutage(t *testing.T) {
 	}
 }
 
-// The item is near the size limit, so Cosmos DB rejects the whole batch. That is not
-// retried.
+// The item is near the size limit, so Cosmos DB rejects the whole batch. Record does not retry the batch.
 // Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
 // Invariant receipt/R9: recording an event takes a limited number of attempts.
 func TestRecord_OversizedBatchChangesNothing(t *testing.T) {
@@ -393,8 +394,7 @@ func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) {
 	})
 }
 
-// Events arrive in no order, so some are stale. The applied ones add up, and none is
-// applied twice.
+// Events arrive in any order, so some are stale. The final stock must reflect each applied event exactly once.
 // Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
 // Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
 // Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.

@@ -10,8 +10,8 @@ import (
 )
 
 // MaxMarks limits how often repairs can move a rejected event to another entity or key. Each move writes a mark: a
-// receipt that points to the new entity and key. At the limit, a repair proceeds only if the projection accepts it in a
-// dry run. That exception is needed because redeliveries of rejected repairs alone can use up the limit.
+// receipt that points to the new entity and key. A repair may exceed the limit if the projection accepts it in a dry
+// run. Otherwise redeliveries of rejected repairs could use up the limit, and block a correct repair.
 const MaxMarks = 20
 
 var (
@@ -19,11 +19,12 @@ var (
 	errKeyInUse  = &Rejection{Reason: message.RepairRejected, Err: errors.New("the edited event has the entity and key of another event: repair it again with an unused key")}
 )
 
-// Repair records e, an operator's edit, in place of the rejected event that the argument original identifies. It does
-// not apply e if the original or another repair is already recorded. It returns the same errors as Record.
+// Repair records e, an operator's edit of a rejected event, in place of that event. The argument "original" identifies
+// the rejected event. Repair does not apply e if the original or another repair is already recorded. It returns the
+// same errors as Record.
 //
-// Another repair that has so far written only its mark (see MaxMarks) does not block e. The projection may still reject
-// that repair, and the event would be lost if e had been dropped in its favour.
+// Another repair that has so far written only its mark (see MaxMarks) does not block e. If it did, and the projection
+// then rejected that other repair, neither would be applied and the event would be lost.
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
 	lookup := func(entity, key string) *Receipt { return reader.read(ctx, entity, key) }
@@ -105,9 +106,9 @@ func (rec *Recorder) recordAtEnd(ctx context.Context, c Chain, e Event, d Delive
 	return decision, err
 }
 
-// mark tries to write a mark at the end of chain c: a receipt that changes nothing and points to the given repair.
-// If another repair writes there first, the caller's next read shows it. A mark has the outcome "stale", so that
-// release 0.2.0 also suppresses the replaced event.
+// mark tries to write a mark at the end of chain c: a receipt that changes nothing and points to the given repair. It
+// also returns nil if another repair wrote there first, so the caller must read the chain again. A mark has the outcome
+// "stale", so that a process of release 0.2.0 does not apply the replaced event either.
 func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()

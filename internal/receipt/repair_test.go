@@ -78,8 +78,8 @@ func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) {
 	}
 }
 
-// The test delays each transactional batch of a repair in turn, including those that only read the primary
-// replica. Meanwhile, the original event or a second repair is processed.
+// A repair sends several transactional batches, some of them only to read from the primary replica. The test blocks
+// each batch in turn, and meanwhile processes the original event or a second repair.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_RaceHasOneWinner(t *testing.T) {
 	for rival, amount := range map[string]int64{"original": 1, "repair": 100} {
@@ -130,8 +130,8 @@ func TestRepair_SurvivesALostResponseAtEveryBatch(t *testing.T) {
 	}
 }
 
-// After several rejected repairs (edited replays), an event can still be repaired, to an entity and key that were tried
-// before or to new ones. Only that repair is applied (receipt/R13).
+// After several rejected repairs (edited replays) of an event, a valid repair is still applied. It may use a new entity
+// and key, or ones that were used before. No further repair is applied after it (receipt/R13).
 func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) {
 	for _, last := range []receipt.Event{original, addTo("b", "t1", 1), addTo("c", "t1", 1), addTo("c", "t9", 1)} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -147,9 +147,9 @@ func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) {
 	}
 }
 
-// A repair (edited replay) leaves a mark under the original's key: a receipt that points to the repair (receipt/R13).
-// Here that key is also the repair's former key. The mark must not count as a sign that the repair was already applied
-// under that key (receipt/R12).
+// A repair (edited replay) that changes the key leaves a mark under the original's key: a receipt that points to the
+// repair (receipt/R13). Here the original's key is also the repair's former key. A receipt under a former key normally
+// means that the event is a duplicate (receipt/R12). The mark must not have that effect.
 func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		renamed := original
@@ -170,22 +170,23 @@ func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) {
 	})
 }
 
-// Once repairs (edited replays) have moved an event to another entity or key MaxMarks times, only a repair that the
-// projection accepts may move it again (receipt/R13).
+// Each repair (edited replay) that changes an event's entity or key writes a receipt, called a mark. After MaxMarks
+// marks, a repair may change them again only if the projection accepts that repair (receipt/R13).
 func TestRepair_LimitsItsMarks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {
 			w.wantRepair(addTo("b", fmt.Sprint(i), -1), "Negative")
 		}
 		w.wantRepair(addTo("c", "t1", -1), message.RepairRejected)
-		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative") // reusing the last key does not count towards MaxMarks
+		// This repair has the entity and key of the loop's last one. It needs no new mark, so the limit does not apply.
+		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative")
 		w.wantRepair(addTo("c", "t1", 1), receipt.Applied)
 		w.wantTotal(1)
 	})
 }
 
-// A repair that another one overtakes must be retried, not dropped. The other repair's delivery may have lost its
-// lock, so it cannot be trusted to finish.
+// While one repair is blocked, a second repair of the same event overtakes it. The first must then be retried
+// ("undecided"), not dropped. The second may never finish, because its message may have lost its lock.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_OvertakenIsUndecided(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -201,8 +202,8 @@ func TestRepair_OvertakenIsUndecided(t *testing.T) {
 	})
 }
 
-// The producer has sent a corrected event under the rejected event's key. Once that correction or a repair of it is
-// applied, a repair of the rejected event is a conflict (receipt/R13).
+// After an event is rejected, its producer sends a correction under the same key. The correction is applied, either as
+// it is or after an operator's repair. A repair of the first event must then be a conflict (receipt/R13).
 func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	correction := addTo("a", "t1", 10)
 	for _, moved := range []bool{false, true} {
@@ -218,8 +219,8 @@ func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	}
 }
 
-// An operator's repair is rejected. The producer then sends an event that equals this repair, and is rejected too.
-// Repairs of that event and of the original must exclude each other: once one is applied, the next is a conflict.
+// An operator edits the rejected event A into B, which is rejected too. The producer then sends B itself, with the same
+// result. Once a repair of A is applied, a repair of the producer's B must be a conflict.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -236,8 +237,9 @@ func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	})
 }
 
-// Rejected repairs (edited replays) have moved an event MaxMarks times, and another event then takes the last repair's
-// entity and key. A valid repair to another entity must still be applied (receipt/R13).
+// An event gets MaxMarks rejected repairs (edited replays), each with a new key, which is the limit. An unrelated event
+// is then applied under the last repair's entity and key. A valid repair that names another entity must still be
+// applied (receipt/R13).
 func TestRepair_AtItsLimitLeavesATakenPlace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {

@@ -16,14 +16,13 @@ type Layout struct {
 	Container  string
 	KeyField   string // top-level field that is the partition key
 	StateField string
-	// Custom marks a user's container. Its name is used as given, and its items
-	// override the container's default TTL.
+	// Custom is set if the container is the user's own. Container is then its exact name. State documents are written
+	// with a ttl of -1, so that the container's default TTL does not delete them.
 	Custom bool
 }
 
-// Store holds each entity's item and receipts in one partition. Every call is one
-// operation, and its error wraps one of message.Err…, which is message.ErrUnknown if no
-// response arrived.
+// Store holds each entity's item (its state document) and receipts in one partition. Every call is one operation. Its
+// error wraps one of the errors of package message, such as message.ErrUnknown if no response arrived.
 type Store interface {
 	// Item reads an entity's state document, or returns message.ErrNotFound.
 	Item(ctx context.Context, entity string) (Stored, error)

@@ -32,8 +32,9 @@ type StoredSetup struct {
 	Last  Worker    `json:"last"`
 	Since time.Time `json:"since,omitzero"` // when the first worker with this Setup started; a 0.3.0 worker erases it
 
-	// Resumed is when a worker started on this Setup's queue or subscription after all of its workers had stopped. It
-	// is cleared when a worker with this Setup next writes its registration.
+	// Resumed is set when a worker starts on this Setup's queue or subscription and finds no live worker there. The
+	// stopped workers' time to restart (Grace) counts from then. Resumed is cleared when a worker with this Setup next
+	// writes its registration.
 	Resumed time.Time `json:"resumed,omitzero"`
 }
 
@@ -66,7 +67,8 @@ func (e Entry) StoredSetup() StoredSetup {
 func (e Entry) StoredWorker() StoredWorker { return StoredWorker{e.Worker, e.SetupID()} }
 
 func (s Setup) encoded() []byte {
-	text, _ := json.Marshal(s, json.Deterministic(true), jsontext.AllowInvalidUTF8(true)) // strings and numbers cannot fail
+	// Marshal cannot fail on a Setup, which holds only plain values such as strings and numbers.
+	text, _ := json.Marshal(s, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 	return text
 }
 

@@ -1,7 +1,7 @@
 // Package registry describes the workers that have registered themselves in Cosmos DB. Tools
 // read it to learn which sources exist, how their messages are read, and whether a worker runs.
 //
-// All registrations share one item, and Cosmos DB charges a write for all of it: about 300 bytes per live
+// All registrations share one item, so each write is charged for the size of them all: about 300 bytes per live
 // worker, and up to 16 KiB of superseded configurations. Cosmos DB cannot limit a role to that item, so a
 // process that registers needs write access to the whole claims container.
 package registry

@@ -16,14 +16,15 @@ const (
 	StateLost    = "lost" // the worker stopped renewing its registration without shutting down
 )
 
-// lostCause is the cause shown for a lost worker. Nothing more is known, because a worker that cannot write to
-// Cosmos DB cannot register the reason.
+// lostCause is the cause shown for a lost worker. It names two possibilities, because they look the same from outside:
+// in both, the worker just stops writing its registration.
 const lostCause = "it crashed, or cannot write to the claims container: if it is running, check its Cosmos DB role and its log"
 
 // Report is what taskctl workers, GET /v1/workers and the dashboard show.
 type Report = wire.Workers
 
-// WorkerRow describes a live worker, or a stopped one that was the last to run with its configuration (Setup).
+// WorkerRow describes one worker in a Report. A stopped worker is listed only if it was the last to run with its
+// configuration (Setup).
 type WorkerRow = wire.Worker
 
 // Monitor compares the registered workers with the work that waits.

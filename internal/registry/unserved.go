@@ -54,17 +54,20 @@ func (f Fleet) Expects(own Setup, taskType string) bool {
 	return slices.ContainsFunc(f.having(source, taskType), func(r Registration) bool {
 		last := r.Workers[0].LastSeen
 		ranBeside := slices.ContainsFunc(others, func(other Registration) bool {
-			// Require an overlap of more than a second, because the clock of Cosmos DB has only whole seconds.
+			// The two overlapped if the stopped worker was still seen after the other had started. Require more than a
+			// second, because the clock of Cosmos DB has only whole seconds.
 			return last.Sub(other.Since) > time.Second
 		})
 		return ranBeside && f.Now.Sub(message.Latest(last, r.Resumed)) <= Grace
 	})
 }
 
-// Resume is for a worker that has started but has not registered yet. If the source has no live worker, it returns f
-// with Resumed set to now in that source's registrations, as registering would. That gives the stopped workers Grace to
-// restart (see Expects). previous is the result of the caller's last call. Its Resumed times are kept, so that Grace
-// does not start again at every call if this worker can never register.
+// Resume lets a worker that has not registered yet see the source as resumed, as it would after registering. If the
+// source has no live worker, Resume returns a copy of f in which the source's registrations have Resumed set to now.
+// The stopped workers then have Grace to restart (see Expects).
+//
+// Pass the last result of Resume as previous. Its Resumed times are kept. Otherwise a worker that can never register
+// would start Grace again at every call.
 func (f Fleet) Resume(source string, previous Fleet) Fleet {
 	if f.Serves(source, "") {
 		return f
@@ -93,8 +96,8 @@ func (s Setup) has(name string) bool {
 }
 
 // Unserved reports whether the waiting tasks w have had no worker for longer than a worker may need to start (Grace).
-// Below database format version 3, workers of earlier releases may be running without a registration. Unserved then
-// reports only tasks for which a worker has registered before.
+// Below database format version 3, it returns false if no worker has ever registered for these tasks. A worker of an
+// earlier release may then be running them without a registration.
 func (f Fleet) Unserved(w Work) (_ Alarm, unserved bool) {
 	a := Alarm{Source: w.Source, Type: w.Type, Since: w.Since}
 	if registered := f.having(w.Source, w.Type); len(registered) > 0 {

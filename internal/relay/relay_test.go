@@ -16,8 +16,8 @@ import (
 
 const pageSize, latency = 100, 10 * time.Millisecond
 
-// backlog is a fake outbox of numbered entries. An entry whose number is in stuck is listed, but the relay can
-// never reserve it for sending.
+// backlog is a fake outbox of numbered entries. The relay sees the entries in backlog.stuck, but can never reserve them
+// for sending.
 type backlog struct {
 	mu                  sync.Mutex
 	due, stuck          []int

@@ -62,10 +62,10 @@ func (r *relay[L, E]) drain(ctx context.Context, lane L, from string, result *ro
 	return from
 }
 
-// sendPage sends the entries that it can reserve. All replicas read the same pages. If mayLeave is set and the first
-// entry cannot be reserved, sendPage leaves the whole page to another replica and returns true.
-// The caller sets mayLeave only after a send has succeeded. During an outage the replicas therefore share one page,
-// instead of each failing on a page of its own.
+// sendPage sends the entries that it can reserve, which hides them from the other relays that read the same page. If
+// mayLeave is set and the first entry cannot be reserved, it leaves the whole page to another relay and returns true.
+// The caller sets mayLeave only after a send has succeeded. So during an outage no relay skips ahead: they all fail on
+// the same page, instead of each on a different one.
 func (r *relay[L, E]) sendPage(ctx context.Context, entries []E, mayLeave bool, result *round) (left bool) {
 	result.read += len(entries)
 	reserve, reserved := result.read >= r.ReserveFrom, 0

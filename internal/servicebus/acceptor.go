@@ -14,7 +14,7 @@ import (
 // connection. While sessions are queued, a receiver therefore opens more connections.
 const (
 	maxAcceptors = 15 // the most extra connections for accepting sessions
-	// backlogAge is the age of a received message that indicates a backlog.
+	// A message that has waited longer than backlogAge before its delivery indicates a backlog.
 	backlogAge = 100 * time.Millisecond
 )
 

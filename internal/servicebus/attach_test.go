@@ -42,7 +42,7 @@ func TestReplay_OutlastsOneRejectedAttach(t *testing.T) {
 	}
 }
 
-// If every new link is rejected too, Browse must return the error at once instead of trying more links (servicebus/S14).
+// If Service Bus rejects every attach, Browse must give up and return the error within a second (servicebus/S14).
 func TestBrowse_ReportsALastingRejectionAtOnce(t *testing.T) {
 	for _, condition := range notRetriedBySDK {
 		t.Run(condition, func(t *testing.T) {

@@ -21,8 +21,8 @@ const (
 	maxBatch      = 64
 	maxBatchBytes = 128 << 10
 
-	// batchPause is how long batching stays off after a batch has failed. A partitioned entity with duplicate
-	// detection rejects every batch whose MessageIds differ.
+	// batchPause is how long batching stays off after a batch has failed, because the next may fail too. For example, a
+	// partitioned entity with duplicate detection rejects every batch whose MessageIds differ.
 	batchPause = 5 * time.Minute
 )
 
@@ -119,8 +119,8 @@ func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQP
 }
 
 // checkSize returns ErrTooLarge if m exceeds the link's size limit, give or take a few dozen bytes. The SDK reveals
-// that limit only when a message is added to a batch. A batch repeats its first message's header, so checkSize adds an
-// empty message first. Otherwise m's header would count twice.
+// that limit only when a message is added to a batch. The SDK also copies the first message's header into the batch's
+// envelope. So checkSize adds an empty message first, or m's header would count twice.
 func (s *Sender) checkSize(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()

@@ -17,9 +17,9 @@ import (
 const StandardCredits = 1000
 
 const (
-	// Operators' commands get 1/commandShare of the namespace's credits, and background work gets 1/backgroundShare.
-	// Each can save up credits for burstTime. So in any second, a process spends at most 25% of the credits on
-	// commands, and at most 2.5% on background work.
+	// Operators' commands get 1/commandShare (20%) of the namespace's credits, and background work gets
+	// 1/backgroundShare (2%). Each can also save up its unused credits of the last burstTime, which adds a quarter. So
+	// in any second, a process spends at most 25% of the credits on commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
 	burstTime                     = time.Second / 4
 
@@ -29,7 +29,7 @@ const (
 
 // budget rate-limits work that could otherwise use up a Service Bus namespace's throttling credits.
 type budget struct {
-	interval time.Duration // the time in which the budget allows one more Service Bus throttling credit
+	interval time.Duration // the budget earns one credit per interval
 
 	mu     sync.Mutex
 	paidAt time.Time // when the budget will have earned all the credits spent so far
@@ -55,8 +55,8 @@ func (b *budgets) of(ctx context.Context) *budget {
 // credits that this budget allows in burstTime.
 func (b *budget) page(size int) int { return min(size, max(1, int(burstTime/max(b.interval, 1)))) }
 
-// charge records spent Service Bus throttling credits. The budget refills at a fixed rate, and charge returns the time
-// at which it will have covered them. A negative number is a refund.
+// charge takes Service Bus throttling credits from the budget, even if it has not earned them yet. It returns the time
+// by which the budget will have earned them. A negative number is a refund.
 func (b *budget) charge(credits int) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,7 +85,7 @@ func untilAdmitted(ctx context.Context, try func() (throttled bool, err error)) 
 	for tries := 1; ; tries++ {
 		throttled, err := try()
 		if before != nil && errors.Is(err, context.DeadlineExceeded) {
-			return before // the previous error shows that throttling caused the timeout
+			return before // report the previous try's throttling error, which explains the timeout
 		}
 		if before = err; !throttled || tries == maxThrottled || message.Pause(ctx, throttledWait) != nil {
 			return err

@@ -50,8 +50,8 @@ type Options struct {
 	// Management, if set, is the HTTP transport for requests to the Service Bus management API.
 	Management policy.Transporter
 
-	// Throttled, if set, is called when the raw bytes from Service Bus mention throttling. A message's content can
-	// trigger it too, so it is used only to explain a failure. Dial sets it.
+	// Throttled, if set, is called when the bytes read from the connection contain "com.microsoft:server-busy". A
+	// message body can contain that text too, so the call is used only to explain a failure. Dial sets this field.
 	Throttled func()
 
 	stranded amqpfilter.Observer // is notified of messages that the SDK failed to release; set by Dial
@@ -82,7 +82,7 @@ type Client struct {
 	mu           sync.Mutex // guards the maps; never held over I/O
 	senders      map[string]*Sender
 	destinations []*pooledSender        // the senders that SendTo has opened, least recently used first
-	throttles    map[*Throttle]struct{} // the throttles of the running receivers
+	throttles    map[*Throttle]struct{} // each can slow down one running receiver
 }
 
 // Dial creates a client without any I/O. The first operation reports an unreachable namespace.

@@ -98,8 +98,9 @@ func (s *strike) finished(id string) {
 	}
 }
 
-// receiving returns a test that injects the fault into a receiver. The handler's first call for the message "struck"
-// returns first(). Unless cold is set, the receiver has received a message before the fault.
+// receiving returns a test that injects the fault while a receiver handles the message "struck". The handler's first
+// call for it returns first(), and the parameter calls is the expected number of calls. Unless cold is set, the
+// receiver has already received another message.
 func receiving(sessions, cold bool, calls int32, first func() delivery.Settlement) func(*strike) {
 	return func(s *strike) {
 		var called atomic.Int32
@@ -185,7 +186,9 @@ func removingDeadLetters(s *strike) {
 	stop()
 	q := s.worker.DeadLetters("orders")
 	if s.rule.Match.Operation == "deliver" {
-		s.rule.Match.Key = "removed" // fault only this message's delivery; see also TestRemove_ReportsADeliveryThatWasLost
+		// Inject the fault only into the delivery of the message to remove. TestRemove_ReportsADeliveryThatWasLost
+		// covers a delivery that is lost in transit.
+		s.rule.Match.Key = "removed"
 	}
 	s.during(func() {
 		s.command(func() error {

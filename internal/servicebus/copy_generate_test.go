@@ -16,7 +16,8 @@ type generator struct{ *rand.Rand }
 // sized returns a random length, which may or may not fit in AMQP's one-byte length field.
 func (g generator) sized() int { return []int{0, 1, 7, 300}[g.IntN(4)] }
 
-// bits returns a random number from a range that covers every width of AMQP's encodings, including negative values.
+// bits returns zero, a small positive or negative number, or 64 random bits. AMQP has shorter encodings for zero and
+// for small numbers, so this mix covers every width.
 func (g generator) bits() uint64 {
 	return []uint64{0, g.Uint64N(128), -g.Uint64N(128), g.Uint64()}[g.IntN(4)]
 }

@@ -95,7 +95,8 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceive
 		}
 		repeatable := repeatableError(strings.ReplaceAll(err.Error(), message.ErrTransient.Error()+": ", ""))
 		if WhyUnavailable(err) != "" {
-			return fmt.Errorf("%w%.0w", repeatable, err) // wraps err without its text, so that a command can name the fix
+			// %.0w wraps err without repeating its text. A command can then still find the cause and print its fix.
+			return fmt.Errorf("%w%.0w", repeatable, err)
 		}
 		return repeatable
 	}
@@ -112,8 +113,8 @@ func (repeatableError) Unwrap() error   { return message.ErrTransient }
 func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	meta := metadataOf(m)
-	// metadataOf sets UnverifiedID if a message has a DeadLetterReason, a sign that a tool has resubmitted it. Every
-	// dead letter has a reason, so here UnverifiedID must come from the application property alone.
+	// UnverifiedID means that another tool may have resubmitted the message under a new MessageId. metadataOf infers
+	// that from a DeadLetterReason, but every dead letter has one. So use only the application property here.
 	meta.UnverifiedID = meta.Text(delivery.PropertyUnverifiedID) == "true"
 	return delivery.Dead{
 		Metadata: meta,
@@ -124,8 +125,8 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 }
 
 // Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The copy includes any oneeffect-*
-// string properties that the caller has added to d.Properties or changed there. If OriginalEnqueuedAt is zero, the
-// copy's age counts from this send.
+// string properties that the caller has added to d.Properties or changed there. If d.OriginalEnqueuedAt is zero, the
+// copy's age counts from this send instead of from the producer's.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	out, err := resubmission(d)
 	if err != nil {

@@ -153,7 +153,9 @@ func TestRemove_SparesMessagesThatHaveOnlyTheNumbers(t *testing.T) {
 		w.Must(err)
 		w.restart()
 		w.deadLetter("OutcomeUnknown", "c", "d")
-		w.Must(planned.run(t.Context())) // the queue was recreated between the peek and the receive
+		// The restart recreated the queue, so c and d have the sequence numbers of a and b. The removal that was
+		// planned for a and b must not remove them.
+		w.Must(planned.run(t.Context()))
 		w.wantDeadLetters("c", "d")
 		if left, err := q.Remove(t.Context(), append(old, w.refs(2)...)); len(left) > 0 || err != nil {
 			t.Errorf("%v are left: %v", left, err)
@@ -176,8 +178,8 @@ func TestRemove_GivesBackWhatItCouldNotComplete(t *testing.T) {
 	})
 }
 
-// Only one goroutine may attach the AMQP link. If several did at once, all but one would wait on the SDK's mutex.
-// That stops synctest's virtual clock, so this test would hang.
+// Remove unlocks the dead letters that it keeps, and must attach the AMQP link from only one goroutine. Otherwise this
+// test hangs: the other goroutines would wait on the SDK's mutex, which stops synctest's virtual clock.
 func TestRemove_ReturnsTheOthersOverOneLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d", "e")

@@ -70,7 +70,8 @@ func hostPort(u *url.URL, defaultPort string) string {
 func (o Options) usesEmulator() (emulator bool) {
 	for part := range strings.SplitSeq(o.ConnectionString, ";") {
 		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(name, "UseDevelopmentEmulator") {
-			emulator, _ = strconv.ParseBool(value) // the SDK has rejected an invalid value
+			// Ignore the error: the SDK would already have rejected a connection string with an invalid value.
+			emulator, _ = strconv.ParseBool(value)
 		}
 	}
 	return emulator

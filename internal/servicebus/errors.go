@@ -103,7 +103,8 @@ var conditions = map[amqp.ErrCond]error{
 // ErrUnavailable means that Service Bus responds, but accepts no message for an entity at present.
 var ErrUnavailable = errors.New("unavailable")
 
-// ErrThrottled is added to an error that throttling caused, if that error lacks the AMQP condition for throttling.
+// ErrThrottled marks an error as caused by throttling. It is added to errors that do not show that cause themselves,
+// because they lack the AMQP condition server-busy.
 var ErrThrottled = errors.New("throttled by Service Bus")
 
 // unavailable has the cause and the fix for each transient rejection of a send.
@@ -157,9 +158,9 @@ func statusOf(err error) int {
 	return response.RPCCode()
 }
 
-// responded reports whether err is an error response to a management request, rather than a detached link. Once the
-// SDK has given an error one of its codes, only the text distinguishes the two. If a later SDK changes that text,
-// a response is treated as a detach, which only costs a new link.
+// responded reports whether err is an error response to a management request, rather than a detached link. If the SDK
+// has converted err to an azservicebus.Error, only its text distinguishes the two. Should a later SDK change that text,
+// a response would be mistaken for a detach, which only costs a new link.
 func responded(err error) bool {
 	return statusOf(err) != 0 || err != nil && strings.Contains(err.Error(), "status code ")
 }

@@ -42,8 +42,9 @@ func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) {
 						defer load.run(w, client, moved)()
 						time.Sleep(time.Until(moved))
 						failOver(rules...)
-						// Send two messages. Under load, a session receiver starts extra goroutines, which may find the first message.
-						// They exit once the load has ended, so the receiver's main loop must find the second one.
+						// Send a second message 55 seconds later, to test the receiver's main loop. The first may be
+						// found by one of the extra goroutines that a session receiver starts under load. They exit
+						// once the load has ended.
 						for _, at := range []time.Duration{0, 55 * time.Second} {
 							time.Sleep(time.Until(moved.Add(at)))
 							load.send(w, w.client, "new", at.String())

@@ -67,8 +67,8 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	return err == nil && action != delivery.Leave
 }
 
-// report passes the result of a delivery to the Handled callback, if that is set. A lost lock is not reported as a
-// repeated failure of the message, because any delivery can lose its lock.
+// report passes the result of a delivery to the Handled callback, if that is set. Handled's first argument means that
+// the message has failed before. It is false after a lost lock, because that can happen to any message.
 func (r *receiveLoop) report(d delivery.Delivery, finished bool, err error) {
 	if r.Handled != nil {
 		lockLost := errors.Is(err, errLockLost) || errors.Is(err, errLockExpired)
@@ -80,14 +80,17 @@ func (r *receiveLoop) report(d delivery.Delivery, finished bool, err error) {
 const longestFallback = 10 * time.Minute
 
 // handleWithRetries calls the handler until the message can be settled. If a retry is not scheduled as a new message,
-// the message stays locked and the handler is called again ("in place"). It returns the handler's last settlement and
-// the action that remains: ScheduleRetry means that the retry is scheduled and the original must be completed.
+// the message stays locked and the handler is called again ("in place").
+//
+// It returns the handler's last settlement, and the action for the caller to take. The action ScheduleRetry means that
+// the retry is already scheduled, so the caller must complete the original message.
 func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
 	current := d.Delivery
 	current.InSession = d.session != nil
 	current.InPlace = current.InSession || r.retryQueue() == ""
 	if text, ok := d.Properties[delivery.PropertyNotAfter].(string); ok {
-		current.NotAfter, _ = time.Parse(time.RFC3339, text) // an invalid value is ignored; the claim has the time too
+		// An invalid value can be ignored, because the claim also stores notAfter.
+		current.NotAfter, _ = time.Parse(time.RFC3339, text)
 	}
 	for {
 		s := r.callHandler(ctx, d, current)
@@ -99,7 +102,8 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		switch {
 		case d.slot.LockExpired(): // Service Bus redelivers the message, so a retry would be a duplicate
 			return s, delivery.Leave, errLockExpired
-		case s.Yield && current.InSession: // give the session to another receiver, which does not raise the delivery count
+		case s.Yield && current.InSession:
+			// Release the session for another receiver. Releasing a session does not raise the delivery count.
 			d.slot.Park(ctx, yieldRest) // avoids a busy loop if no other receiver accepts the session
 			d.released = true
 			return s, delivery.Leave, nil
@@ -130,7 +134,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		current.ConsecutiveFailures, current.Hops, current.NotAfter = s.ConsecutiveFailures, s.Hops, message.Latest(current.NotAfter, s.NotAfter)
 		current.Retries++
 		select {
-		case <-s.Wake: // the cause of the wait has changed, so the backoff starts again
+		case <-s.Wake: // the wait was ended early, so restart the backoff
 			current.ConsecutiveFailures = min(current.ConsecutiveFailures, 1)
 		default:
 		}

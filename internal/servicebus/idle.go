@@ -8,8 +8,8 @@ import (
 )
 
 // A link can fail without an error, and after a failover the old namespace may keep its open links alive. So a receiver
-// that gets no messages regularly checks its connection, by attaching a new standby link: the link without credit
-// on which it would settle messages during a shutdown (servicebus/S14).
+// that gets no messages checks its connection regularly, by attaching a new standby link (servicebus/S14). The standby
+// link has no credit, so it receives nothing. Its other purpose is to settle messages during a shutdown.
 
 const (
 	// pingAfter is the longest wait of one receive call. A receiver must recover within a minute (servicebus/S8),
@@ -20,8 +20,8 @@ const (
 	checkPoll = 500 * time.Millisecond
 )
 
-// errIdle means that the receiving link must be replaced, because it delivers nothing or because other receivers
-// should get the next messages.
+// errIdle makes the receive loop replace its link. Either the link delivers nothing, or this receiver is giving up the
+// link's credit so that other receivers get the next messages (see Receiver.Yield).
 var errIdle = errors.New("the AMQP link has been idle for too long")
 
 // idleState tracks a link's waits and connection checks since its last message.
@@ -48,9 +48,9 @@ func (r *receiveLoop) idleWait() time.Duration {
 	return wait
 }
 
-// checkIdle starts a background check of whether a new link can attach, or collects that check's result. It
-// returns errIdle, which replaces the current link, only after a check has passed. Until then, the current link may
-// be the only one that works.
+// checkIdle starts a background check of whether a new link can attach, or collects that check's result. It returns
+// errIdle to make the caller replace the current link. It does so only after a check has passed, because until then the
+// current link may be the only one that works.
 func (r *receiveLoop) checkIdle(ctx context.Context, waited time.Duration) error {
 	s := &r.link.idle
 	s.waited += waited

@@ -20,8 +20,9 @@ func (c formerConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(bytes.ReplaceAll(p, []byte("worker-2"), []byte("former-2")))
 }
 
-// beforeFailover returns a client that connects to a separate namespace until failOver is called, and to w's after
-// that. The old namespace leaves its connections open, and applies the fault rules that were passed to failOver.
+// beforeFailover returns a client that connects to a separate, old namespace. After failOver is called, its new
+// connections go to the test's usual namespace. The old namespace leaves its connections open, and applies the fault
+// rules that were passed to failOver.
 func (w *world) beforeFailover() (c *Client, failOver func(...control.Rule)) {
 	former, moved := w.OtherServiceBus(w.config), make(chan struct{})
 	c, err := Dial(Options{ConnectionString: connectionString, ApplicationID: "worker-2", Log: w.client.log, NewConn: func(ctx context.Context) (net.Conn, error) {
@@ -74,7 +75,8 @@ func TestIdleReceiver_FollowsAMovedAlias(t *testing.T) {
 	}
 }
 
-// After the failover, the receiver's links to the old namespace keep working. It must still move with its sender.
+// After the failover, the receiver's links to the old namespace keep working, but a sender of the same client fails and
+// reconnects. The receiver must move to that new connection too.
 // Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
 func TestIdleReceiver_FollowsItsSender(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
@@ -168,7 +170,8 @@ func TestIdleReceiver_KeepsItsLinkUntilAnotherAttaches(t *testing.T) {
 	}
 }
 
-// Receiving must continue during an idle check, because the SDK releases a message that arrives between receive calls.
+// An idle receiver regularly checks its connection. It must keep receiving during that check, because the SDK releases
+// a message that arrives between receive calls.
 // Invariant servicebus/S14: an idle receiver keeps its link until another one attaches.
 func TestIdleReceiver_ReceivesDuringItsCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

@@ -23,8 +23,8 @@ type link struct {
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
 
-	// vacated is cancelled when the messages that wait locked for a retry must be given back to Service Bus.
-	// drained is cancelled later, when the link can deliver no more messages.
+	// Messages may stay locked on this link while they wait for a retry. vacated is cancelled when they must be given
+	// back to Service Bus. drained is cancelled later, when the link can deliver no more messages.
 	vacated, drained   context.Context
 	vacate, setDrained context.CancelFunc
 }
@@ -137,8 +137,8 @@ type outage struct {
 func (o *outage) keepsClosing() bool { return o.closed >= 3 }
 
 // provenAfter is how long a link that delivers no message must stay open before an outage counts as over
-// (servicebus/S8). A successful peek does not show that the link works, because its response arrives on the management
-// link.
+// (servicebus/S8). The peek with which attach opens the link is no proof, because a peek's response arrives on the
+// separate management link.
 const provenAfter = 5 * time.Second
 
 // reportOutage records a failure to receive, and returns the backoff. It logs a warning once per outage, and again if

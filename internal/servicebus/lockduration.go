@@ -13,14 +13,14 @@ const (
 	maxLock = 5 * time.Minute
 )
 
-// lockEstimate infers an entity's lock duration from its messages, because reading the
-// setting requires management rights.
+// lockEstimate infers an entity's lock duration from its messages, because reading the setting requires management
+// rights. It has two estimates. They can lower the configured duration, but never raise it.
 //
-// LockedUntil minus EnqueuedTime is an upper bound that uses only the broker's clock. It
-// is exact for a new message and useless for a backlog. LockedUntil minus the local
-// time works for a backlog, but includes clock skew, so it counts only if it is a valid
-// lock duration and clearly below the configured one. Neither can raise the duration
-// above the configured one.
+// LockedUntil minus EnqueuedTime uses only the broker's clock. It is exact for a new message, but too large for a
+// message that has waited in a backlog.
+//
+// LockedUntil minus the local time also works for a backlog, but includes clock skew. So it is used only if it is a
+// valid lock duration and clearly below the configured one.
 type lockEstimate struct {
 	mu         sync.Mutex
 	upperBound time.Duration // the smallest LockedUntil minus EnqueuedTime seen; zero if there is none

@@ -109,8 +109,8 @@ func (m *Manager) Subscription(ctx context.Context, topic, name string) (Entity,
 	return m.subscription(ctx, topic, name, parent.TopicProperties)
 }
 
-// SubscriptionAlone reads a subscription's settings but not its topic's, so it needs no permission on the topic.
-// In the result, the topic's settings and therefore the TTL are zero.
+// SubscriptionAlone reads a subscription's settings but not its topic's, so it needs no permission on the topic. In the
+// result, the topic's settings are zero. So is TTL, which is the shorter of the topic's and the subscription's.
 func (m *Manager) SubscriptionAlone(ctx context.Context, topic, name string) (Entity, error) {
 	return m.subscription(ctx, topic, name, admin.TopicProperties{})
 }

@@ -29,8 +29,8 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt)
 	} else {
 		meta.OriginalIDType, meta.ExpiresAt = idTypeOf(m), expiryOf(m)
-		// A DeadLetterReason shows that a tool has resubmitted the message, perhaps with a new MessageId. A dead
-		// letter that Service Bus has forwarded also has a DeadLetterSource, and keeps its id.
+		// A DeadLetterReason shows that the message was once a dead letter. If Service Bus forwarded it, it also has a
+		// DeadLetterSource and has kept its id. Otherwise a tool resubmitted it, and may have changed its MessageId.
 		meta.UnverifiedID = m.DeadLetterReason != nil && m.DeadLetterSource == nil
 	}
 	meta.UnverifiedID = meta.UnverifiedID || meta.Text(delivery.PropertyUnverifiedID) == "true"
@@ -41,14 +41,15 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	return meta
 }
 
-// textOf returns the text of an optional message field. It decodes the field if amqpfilter has escaped it.
+// textOf returns the text of an optional message field. Package amqpfilter replaces some received values with encoded
+// strings, so that go-amqp can read the message. textOf decodes such a string.
 func textOf(field *string) string { return amqpvalue.Text(value(field)) }
 
-// unlimitedTTL is the largest time to live that fits in an AMQP header, 49 days. Any longer TTL has this value too.
+// unlimitedTTL is the largest time to live that fits in an AMQP header, 49 days. A longer TTL arrives as this value.
 const unlimitedTTL = math.MaxUint32 * time.Millisecond
 
-// expiryOf returns when a message's time to live expires, or zero if it never does. That may be the entity's
-// default time to live, which a receiver cannot distinguish from one that the producer has set.
+// expiryOf returns when a message's time to live expires, or zero if it never does. The time to live may come from the
+// producer or from the entity's default; a receiver cannot tell which.
 func expiryOf(m *azservicebus.ReceivedMessage) time.Time {
 	if ttl := value(m.TimeToLive); ttl == 0 || ttl >= unlimitedTTL {
 		return time.Time{}
@@ -82,7 +83,8 @@ func timeProperty(m *azservicebus.ReceivedMessage, name string) time.Time {
 func timeText(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
 // deadLetterProperties returns the application properties to set on a dead letter, in case another tool resubmits it.
-// They preserve the message's identity and clear its expiry, so that the resubmitted task runs, but only once.
+// They clear the message's expiry, so that the resubmitted task can run. They also preserve the message's identity, so
+// that the task is still deduplicated.
 func (d *lockedMessage) deadLetterProperties(s delivery.Settlement) map[string]any {
 	properties := map[string]any{}
 	setOrigin(properties, d.Metadata)

@@ -18,9 +18,9 @@ const (
 	oldestTimeout = 5 * time.Second // limits one request
 	oldestHead    = 128             // how many messages are read from the head of the queue before the search starts to skip
 	oldestPeek    = 8               // how many messages one peek returns; each costs a throttling credit
-	// oldestUseful applies if the search cannot find the active messages, and knows only their minimum age. If that age
-	// is below oldestUseful, Oldest returns ErrBacklogUnknown: "at least 5 seconds old", for example, does not show
-	// whether there is a backlog.
+	// oldestUseful is the smallest estimated age that Oldest reports. If the search cannot find the active messages, it
+	// knows only their minimum age. A small minimum, such as "at least 5 seconds", does not show whether there is a
+	// backlog, so Oldest returns ErrBacklogUnknown instead.
 	oldestUseful = 2 * time.Minute
 )
 
@@ -62,7 +62,8 @@ func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
 		return page, translate("peek "+entity, err)
 	}}
 	err = s.run()
-	sessions := conditionOf(err) == amqp.ErrCondNotAllowed && !forwards(err) // An entity that requires sessions rejects the peek: the SDK can peek only within a session that it has locked.
+	// An entity that requires sessions rejects the peek: the SDK can peek only within a session that it has locked.
+	sessions := conditionOf(err) == amqp.ErrCondNotAllowed && !forwards(err)
 	unknown := fmt.Errorf("%w: %s has too many scheduled messages", ErrBacklogUnknown, entity)
 	if sessions {
 		unknown = fmt.Errorf("%w: %s requires sessions", ErrBacklogUnknown, entity)
@@ -84,7 +85,9 @@ func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
 	if sessions || time.Since(s.last) < oldestUseful {
 		return time.Time{}, fmt.Errorf("%w: %d active messages of unknown age wait in it", unknown, active)
 	}
-	return s.last, nil // the active messages are ahead of the last message read, so they are at least as old
+	// The search must have skipped the active messages. So they precede the last message that it read, and are at least
+	// as old.
+	return s.last, nil
 }
 
 func (c *Client) countActive(ctx context.Context, entity string) (int, error) {
@@ -134,8 +137,8 @@ func (s *backlogSearch) run() error {
 	return nil
 }
 
-// note records the waiting messages of a page, and reports whether one is active. A scheduled message that is due
-// counts as waiting, because Service Bus can leave its state and position unchanged.
+// note records the waiting messages of a page, and reports whether any of them is active. A scheduled message that is
+// due counts as waiting, because Service Bus may still list it as scheduled, in its original position.
 func (s *backlogSearch) note(page []*azservicebus.ReceivedMessage) (active bool) {
 	for _, m := range page {
 		since := message.Latest(value(m.EnqueuedTime), value(m.ScheduledEnqueueTime))

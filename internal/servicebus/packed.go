@@ -46,8 +46,9 @@ func encodeValue(v any) (amqpvalue.Value, error) {
 	return encoded, nil
 }
 
-// verbatim is an AMQP value that is already encoded. go-amqp sends it unchanged by calling Marshal. B is go-amqp's
-// internal buffer type. B is unconstrained, so that a change to that type cannot break the build.
+// verbatim is an AMQP value that is already encoded. go-amqp sends it unchanged by calling Marshal. Marshal takes
+// go-amqp's internal buffer type, which cannot be imported, so the type parameter B stands for it. B is unconstrained,
+// so that a change to that type cannot break the build.
 type verbatim[B any] amqpvalue.Value
 
 func (v verbatim[B]) Marshal(buffer B) error {

@@ -20,8 +20,8 @@ func symbolOf(size int) string {
 	return amqpvalue.StandIn(amqpvalue.Variable(amqpvalue.Symbol8, []byte(strings.Repeat("x", size))))
 }
 
-// retryThenReject runs until the messages of "tasks" are retried once and dead-lettered, and returns
-// their deliveries and dead letters.
+// retryThenReject runs a receiver that retries each message of the queue "tasks" once, and then dead-letters it. It
+// returns the deliveries and the dead letters.
 func (w *world) retryThenReject() (seen []delivery.Delivery, dead []delivery.Dead) {
 	w.t.Helper()
 	r := w.receiver()

@@ -54,8 +54,8 @@ func TestSession_OutlivesItsManagementLink(t *testing.T) {
 	}
 }
 
-// During the first lock renewal, the SDK repairs its links, which releases the session. Another goroutine of the
-// same receiver is waiting for a session and gets this one. It must return the session to the first goroutine.
+// The first lock renewal fails, so the SDK recreates its links, which releases the session. An idle slot of the same
+// receiver then accepts the session. It must hand the session back to the slot that is still handling it.
 // Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
 // Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
 func TestSession_IsHandedBackByAFreeSlot(t *testing.T) {
@@ -66,8 +66,8 @@ func TestSession_IsHandedBackByAFreeSlot(t *testing.T) {
 	})
 }
 
-// After a failed renewal, a session is not released and accepted again (servicebus/S14) if its handler finishes well
-// within the current lock.
+// A lock renewal fails, but the handler finishes well before the lock expires. The receiver must keep the session,
+// instead of releasing it and accepting it again (servicebus/S14).
 func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.detachRenewal(condBusy, 1, lock*3/5).want(t, "a", "a1", "a2")

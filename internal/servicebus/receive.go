@@ -32,7 +32,7 @@ type receiveLoop struct {
 	outage    outage
 	estimate  lockEstimate
 	maxCredit int // the most messages that one receive call requests
-	topUps    int // how many more receive calls may be cut short to request more messages
+	topUps    int // how many more receive calls may be restarted to fill newly freed slots; see topUpAfter
 	attached  atomic.Bool
 	yield     yielder
 
@@ -40,7 +40,7 @@ type receiveLoop struct {
 	handlerOnce sync.Once
 	handler     Handle
 
-	pause atomic.Pointer[schedulingPause] // nil while retries can be scheduled
+	pause atomic.Pointer[schedulingPause] // if set, the receiver has paused the scheduling of retry messages
 
 	standby  *link                           // a spare link that receives nothing, on which messages are settled during shutdown
 	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
@@ -115,7 +115,7 @@ func (r *receiveLoop) cancelAfterGrace(ctx context.Context, stop context.CancelC
 // messages per second.
 func creditLimit() int { return 32 * max(runtime.GOMAXPROCS(0), 2) }
 
-// receive requests messages for the free slots, until ctx is cancelled (S1).
+// receive runs until ctx is cancelled. It requests a message only when a slot is free for it (servicebus/S1).
 func (r *receiveLoop) receive(ctx, work context.Context) {
 	r.maxCredit = min(r.Slots, creditLimit())
 	for {
@@ -144,10 +144,12 @@ func (r *receiveLoop) receive(ctx, work context.Context) {
 	}
 }
 
-// reserve occupies up to limit concurrency slots for the next receive call, and returns their number: 0 when ctx
-// is cancelled. It waits for a free slot and for Gate only if the link has no outstanding credit. Otherwise
-// receiving must continue (servicebus/S1): credit cannot be withdrawn, the SDK releases messages that arrive between
-// calls, and Service Bus rejects those releases while it is throttling.
+// reserve occupies up to limit concurrency slots for the next receive call, and returns their number: 0 when ctx is
+// cancelled. Normally it waits for a free slot and for the Gate callback.
+//
+// It does not wait if messages are already requested (the link has credit), because credit cannot be withdrawn. A
+// receive call must be running when they arrive (servicebus/S1). Otherwise the SDK releases them, and Service Bus
+// rejects such releases while it is throttling.
 func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	credit, wait := r.link.credit, ctx
 	if credit > 0 {
@@ -202,8 +204,9 @@ func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started 
 // errDeadLink means that the SDK found its link closed. The next call uses a new one.
 var errDeadLink = errors.New("the AMQP link was closed")
 
-// A waiting receive call cannot request more messages (AMQP credit) when more concurrency slots become free. During a
-// backlog, up to topUps calls are therefore cut short after topUpAfter, and repeated with a larger number of messages.
+// A receive call requests a fixed number of messages (AMQP credit), so it cannot use slots that become free while it
+// waits. During a backlog, the call is therefore cancelled after topUpAfter, and repeated for more messages. topUps
+// limits how many calls are cut short in this way.
 const (
 	topUps     = 5
 	topUpAfter = 3 * time.Millisecond

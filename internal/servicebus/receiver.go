@@ -21,9 +21,9 @@ const (
 	DefaultIdleTimeout   = 10 * time.Minute
 )
 
-// Linger is how long a receive call waits for a further message. The SDK's default of 20 ms
-// would delay a lone task at every hop. The SDK releases messages that arrive between two
-// calls, which does not count as a delivery.
+// Linger is how long a receive call waits for more messages after its first. With the SDK's default of 20 ms, a single
+// task would be delayed that long at each queue or topic. A short wait is safe: if a message arrives between two calls,
+// the SDK releases it, which does not raise its delivery count.
 const Linger = time.Millisecond
 
 // Receiver receives from a queue or subscription and calls a handler for each delivery. Set
@@ -39,10 +39,11 @@ type Receiver struct {
 	// RetryQueue receives scheduled retries; the default is Queue. A message of a session, or one whose retry
 	// cannot be sent, is retried in place instead: it stays locked, and the handler is called again.
 	RetryQueue string
-	// RetryInPlace makes a subscription without a RetryQueue keep a message locked between retries. Otherwise
-	// the message waits and is then abandoned, which raises its delivery count.
+	// RetryInPlace applies to a subscription without a RetryQueue. If it is set, a message stays locked through all its
+	// retries. Otherwise each retry waits and then abandons the message, which raises its delivery count.
 	RetryInPlace bool
-	// AnyBody passes empty bodies, AMQP values and sequences to the handler.
+	// AnyBody accepts a body that is empty, an AMQP value or an AMQP sequence. Otherwise such a message is
+	// dead-lettered.
 	AnyBody bool
 
 	// Gate, if set, is called before each receive. It blocks until the handler can run a task or ctx is
@@ -57,8 +58,8 @@ type Receiver struct {
 	SettleTimeout time.Duration // limits one settlement; zero means DefaultSettleTimeout
 	Grace         time.Duration // how long handlers may continue after Run's context is cancelled; may be zero
 
-	// IdleTimeout is the longest that a link may be idle before it is replaced, because a link can
-	// fail without an error. Each replacement costs a handshake. Zero means DefaultIdleTimeout.
+	// IdleTimeout is how long a link may be idle before it is replaced. An idle link may have failed without reporting
+	// an error. Each replacement costs a handshake. Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
 	// Running, if set, is shared between receivers to limit the total number of handlers that run at once.
@@ -69,8 +70,9 @@ type Receiver struct {
 
 	Attachment *Attachment // reports whether this receiver is attached; may be nil
 
-	// Handled, if set, receives the result of each call of the handler. err is the handler's error,
-	// or else that of the settlement. repeated means that the message had failed before.
+	// Handled, if set, receives the result of each call of the handler. "repeated" means that the message had failed
+	// before, and "finished" that the handler finished a task or applied an event. err is the handler's error, or else
+	// the settlement's error.
 	Handled func(repeated, finished bool, err error)
 }
 

@@ -156,8 +156,8 @@ func TestReceiver_RecoversFromBrokerRestart(t *testing.T) {
 	}
 }
 
-// A message sent on an unresponsive link waits until the link is replaced, or until its lock
-// expires if the broker counts it as delivered.
+// The receiver's link stops responding as the broker delivers a message. If the broker has not locked the message yet,
+// it arrives once the link is replaced. Otherwise it arrives once its lock has expired.
 // Invariant servicebus/S8: a link that delivers nothing is replaced within IdleTimeout.
 func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) {
 	for when, c := range map[string]struct {
@@ -185,7 +185,7 @@ func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) {
 	}
 }
 
-// Links are replaced and tokens renewed without any log line above debug level.
+// An idle receiver replaces its link and renews its token for a day. That must log nothing above debug level.
 // Invariant servicebus/S8: a link that delivers nothing is replaced within IdleTimeout.
 func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) {
 	if testing.Short() {
@@ -200,7 +200,7 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) {
 		links, goroutines, last := w.Log.Count("silent link replaced"), runtime.NumGoroutine(), w.Hub.Last()
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
-		// Each link lives for at least three quarters of the idle timeout.
+		// Each link lives for 75 to 100 % of the idle timeout of 10 minutes, so 6 to 8 links are replaced per hour.
 		if replaced := w.Log.Count("silent link replaced") - links; replaced < 24*6 || replaced > 24*8 {
 			t.Errorf("%d links were replaced in a day, want one in %v to %v", replaced, DefaultIdleTimeout*3/4, DefaultIdleTimeout)
 		}
@@ -259,9 +259,9 @@ func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 	}
 }
 
-// If a link detaches just after it has delivered messages, the SDK returns those messages and no error. Unless the
-// receiver notices the detach, its next receive call and the settlements each open a link, and one of those links
-// is leaked with its credit.
+// If a link detaches just after it has delivered messages, the SDK returns those messages and no error. The receiver
+// must still notice the detach. Otherwise its next receive call would open one new link, and settling the messages
+// would open another. One of those links would be leaked with its credit.
 // Invariant servicebus/S1: a message that was requested is handled or given back, and is not left locked.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error.
 func TestRecovery_NoticesADetachThatFollowsMessages(t *testing.T) {

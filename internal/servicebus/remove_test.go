@@ -25,7 +25,8 @@ func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) {
 					start := time.Now()
 					_ = w.wantRemove(sequences)
 					w.wantDeadLetters(ids[0])
-					if _ = w.wantRemove([]int64{1}); time.Since(start) > 2*firstResponse { // the first removal must not leave message 1 locked
+					// The first removal must not leave message 1 locked, which would delay this second removal.
+					if _ = w.wantRemove([]int64{1}); time.Since(start) > 2*firstResponse {
 						t.Errorf("the removals took %v", time.Since(start))
 					}
 				})

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// After a failure to schedule a retry message, the worker stops scheduling them for sendPause. Messages stay locked
-	// and wait in this process instead, so that they do not each block a concurrency slot for a send timeout.
+	// sendPause is how long the worker stops scheduling retry messages after one has failed. Otherwise every retry
+	// could occupy a slot until its own send timed out. Meanwhile, messages stay locked and wait in this process.
 	sendPause    = 30 * time.Second
 	maxSendPause = 8 * time.Minute
 )
@@ -50,15 +50,16 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 		return false
 	}
 	err := r.sendRetry(ctx, d, s)
-	// If scheduling is paused, this send tested whether it works again. A retry that has or may have arrived is a
-	// duplicate until the original message is completed. So double the pause, even after a successful send.
-	// recordOriginal ends the pause once the original is completed.
+	// If scheduling is paused, this send was the probe. Double the pause if the retry may have arrived, even after a
+	// successful send: completing the original message can still fail, which would leave a duplicate. If the completion
+	// succeeds, recordOriginal ends the pause.
 	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) {
 		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}
 	if err != nil {
 		level := slog.LevelDebug
-		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // one oversized message does not pause scheduling for the others
+		// An oversized message is no sign that other sends will fail, so it does not pause scheduling.
+		d.tooLarge = errors.Is(err, delivery.ErrTooLarge)
 		if d.tooLarge || r.pauseScheduling() {
 			level = slog.LevelWarn
 		}
@@ -78,8 +79,8 @@ func (r *receiveLoop) pauseScheduling() bool {
 	return r.pause.CompareAndSwap(nil, &schedulingPause{time.Now(), sendPause})
 }
 
-// recordOriginal records the result of completing a message whose retry was scheduled. A failure pauses the
-// scheduling of retries, and a success resumes it.
+// recordOriginal records the result of completing a message whose retry was scheduled. A failure leaves both messages
+// in Service Bus, so scheduling is paused to avoid more such duplicates. A success resumes it.
 func (r *receiveLoop) recordOriginal(ctx context.Context, d *lockedMessage, err error) {
 	switch {
 	case err != nil && r.pauseScheduling():

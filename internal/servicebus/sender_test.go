@@ -341,8 +341,9 @@ func TestSendMessage_IsNotUnknownWithoutATransfer(t *testing.T) {
 	}
 }
 
-// withLargest runs a test on each Service Bus tier. send(excess) sends a message that is excess bytes larger than
-// the largest that the link to "orders" accepts. A Premium link has a lower limit for batches.
+// withLargest runs a test on each Service Bus tier. send(excess) sends a message that is excess bytes larger than the
+// largest that the link to "orders" accepts. The tiers differ: on Premium, a batch has a lower size limit than a single
+// message.
 func withLargest(t *testing.T, test func(t *testing.T, w *world, send func(excess int) error)) {
 	for tier, limit := range map[string]int{"Standard": 256 << 10, "Premium": 2 << 20} {
 		t.Run(tier, func(t *testing.T) {

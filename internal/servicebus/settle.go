@@ -17,8 +17,8 @@ import (
 // errUndecided means that the handler returned the zero Settlement.
 var errUndecided = errors.New("the handler returned no settlement: the message is redelivered when its lock expires")
 
-// errLockExpired means that there is nothing left to settle: the message is redelivered, or
-// another receiver has settled it.
+// errLockExpired means that a message can no longer be settled, because its lock has expired. Service Bus redelivers
+// the message, and another receiver may already have settled it.
 var errLockExpired = errors.New("the lock has expired: no retry is scheduled, because Service Bus redelivers the message")
 
 // settle settles a message, and returns the action that it actually took. It stops renewing the lock first, because
@@ -46,8 +46,9 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 	return action, err
 }
 
-// errUnconfirmed marks a settlement that timed out although the broker had just renewed the message's lock.
-// Throttling looks like this: the SDK retries until the context expires, and then reports only the timeout.
+// errUnconfirmed marks a settlement that timed out although the link worked: it had just renewed the message's lock.
+// The cause may be throttling, because the SDK retries a throttled request until the context expires, and then reports
+// only the timeout.
 var errUnconfirmed = errors.New("the broker may be throttling it")
 
 // maySucceedLater reports whether a failed settlement is worth retrying: it may have been throttled, or its link
@@ -61,8 +62,9 @@ func maySucceedLater(err error) bool {
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
 // repeatSettlement retries a failed settlement for one lock duration, or until shutdown (servicebus/S3, S9). The
-// message keeps its concurrency slot meanwhile, so that new deliveries cannot use up the namespace's throttling
-// credits. In a session, it does not retry: the session's next receiver gets the message first.
+// message keeps its slot meanwhile. A new delivery in that slot would compete with the settlement for the capacity of a
+// throttled namespace. A settlement in a session is not retried, because the session's next receiver gets the message
+// first.
 func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
 	if action == delivery.ScheduleRetry {
 		action = delivery.Complete
@@ -121,10 +123,10 @@ func (r *receiveLoop) sendSettlement(ctx context.Context, d *lockedMessage, acti
 }
 
 // settleOnLinkOrByToken settles on the link that delivered the message, or else by lock token on the management link.
-// The SDK itself falls back to the lock token after a detach, but not after a lost connection. In that case the SDK
-// mistakes the old link's error for a failure of the new connection, and closes the new connection, up to three times.
-// To avoid that, this function switches to the lock token as soon as the link is known to have failed, and before the
-// SDK's second attempt.
+// It switches to the lock token as soon as the link is known to have failed, and before the SDK's second attempt.
+//
+// The SDK makes that switch itself after a detach. But after a lost connection, it mistakes the old link's error for a
+// failure of the new connection, and closes the new connection, up to three times.
 func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session != nil {
 		// In a session, make only one attempt, which times out before the SDK would repair the link. If the
@@ -147,8 +149,8 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 			defer r.Client.stranded.release(d.sdk.LockToken)()
 		}
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
-		// An error with an azservicebus.Code may really mean that the link has closed. After such an error, or an unknown
-		// outcome, continue below and settle by lock token.
+		// Continue below and settle by lock token if the outcome is unknown, or if the error has an azservicebus.Code.
+		// Whatever that code is, the real cause may be a closed link.
 		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" {
 			return first
 		}
@@ -182,7 +184,7 @@ func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessa
 	first, cancel := message.Within(ctx, r.SettleTimeout/2)
 	defer cancel()
 	err := l.sdk.RenewMessageLock(first, token, nil)
-	// Try once more. If a request's link closes, the SDK reports nothing until the timeout.
+	// Retry once after a timeout. The link may have closed during the request, which the SDK reports only as a timeout.
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = l.sdk.RenewMessageLock(ctx, token, nil)
 	}

@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// A handler may free its concurrency slot before its message is settled. At most Slots unsettled messages may have done
-// so, which lets twice that number start (servicebus/S1).
+// A handler may free its concurrency slot before its message is settled. But at most Slots unsettled messages may be
+// without a slot (servicebus/S1). So if no handler returns, 2*Slots messages start.
 func TestRelease_FreesSlotUpToLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30

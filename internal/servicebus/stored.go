@@ -11,9 +11,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Encode returns the message in AMQP's encoding, with its original id and first enqueue time. It converts the message
-// itself, because the SDK does not export its conversion. Package amqpfilter replaces received values that go-amqp
-// cannot handle with stand-in strings. Encode does not restore those values.
+// Encode returns the message in AMQP's encoding, with its original id and first enqueue time. It builds the
+// amqp.Message field by field, because the SDK does not export its conversion. If package amqpfilter has replaced a
+// value that go-amqp cannot handle with a stand-in string, the result contains that string.
 func (d *lockedMessage) Encode() ([]byte, error) {
 	m := d.sdk.RawAMQPMessage
 	p := value(m.Properties)

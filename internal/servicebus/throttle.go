@@ -26,8 +26,8 @@ func (t *Throttle) notify(cause error) {
 	}
 }
 
-// watchThrottle reduces the concurrency whenever the Throttle reports throttling, until the channel drained is closed.
-// A send that gets server-busy also counts, because sends and receives share the namespace's capacity.
+// watchThrottle reduces the concurrency whenever the Throttle is signalled, or a send gets server-busy. Sends count
+// because they share the namespace's capacity with receives. It returns when the given channel is closed.
 func (r *receiveLoop) watchThrottle(ctx context.Context, drained <-chan struct{}) {
 	t := cmp.Or(r.Throttle, NewThrottle())
 	defer r.Client.watchBusy(t)()

@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// Any call into the SDK can outlast its context. go-amqp 1.7.0 blocks for ever in a send that
-// is cancelled as its link dies, and renewing, peeking, settling by lock token and authorising
-// on $cbs are all sends. The SDK holds mutexes meanwhile, so one blocked authorisation also
-// blocks every later attach and Close of that SDK client.
+// Any call into the SDK can outlast its context. go-amqp 1.7.0 blocks for ever if a send is cancelled just as its link
+// dies. In AMQP, renewing, peeking, settling by lock token and authorising on $cbs are all sends. The SDK holds mutexes
+// meanwhile, so one blocked authorisation also blocks every later attach and Close of that SDK client.
 //
 // A call that receives messages or accepts a session may outlast its context by stuckAfter, instead of abandonAfter.
 // The context of a receive call lasts up to pingAfter, so a blocked receive is noticed within pingAfter + stuckAfter.
@@ -33,8 +32,8 @@ var (
 	errTooManyLeft = fmt.Errorf("%d abandoned calls into the Service Bus SDK have not returned", maxAbandoned)
 )
 
-// Watchdog runs the calls of one SDK client, and abandons those that outlast their context
-// (S13). An abandoned call may still take effect.
+// Watchdog runs the calls of one SDK client, and abandons those that outlast their context (servicebus/S13). An
+// abandoned call may still take effect.
 type Watchdog struct {
 	abandoned *atomic.Int32 // calls that have not returned; shared by a Client's watchdogs
 	stuck     chan struct{} // closed when a call has outlasted its context by stuckAfter
@@ -112,8 +111,8 @@ func (w *Watchdog) run(p *pendingCall, call func() error) {
 	}
 }
 
-// finish recycles p and returns the call's error. If the client is stuck, it returns errStuck with only the text of
-// err. Closing the stuck client may have caused err, so err must not count as a rejection by Service Bus.
+// finish recycles p and returns the call's error. If the client is stuck, it wraps errStuck instead of err, and only
+// quotes err. Closing the stuck client may have caused err, so callers must not take it for a rejection by Service Bus.
 func (w *Watchdog) finish(p *pendingCall, err error) error {
 	w.idle.Put(p)
 	if err != nil && w.isStuck() {
@@ -146,7 +145,8 @@ func (w *Watchdog) isStuck() bool {
 // closer is a link or client of the SDK.
 type closer interface{ Close(context.Context) error }
 
-// close closes a link or client. It does not wait for one that is probably blocked.
+// close closes a link or client. If the watchdog allows no new calls, Close would probably block, so it runs in the
+// background.
 func (w *Watchdog) close(ctx context.Context, sdk closer) error {
 	if w.refusal() != nil {
 		w.closeInBackground(ctx, sdk)

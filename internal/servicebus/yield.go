@@ -16,31 +16,31 @@ const (
 	// succession, and then once per yieldInterval. Each yield attaches a new link, which spends throttling credits.
 	yieldBurst    = 10
 	yieldInterval = 5 * time.Second
-	// yieldBatch is the minimum time between two yields, so that messages that arrived together cause only one. To
-	// yield is to let other receivers get the next messages.
+	// yieldBatch is the minimum time between two yields, so that messages that arrived together cause only one yield.
 	yieldBatch = 200 * time.Millisecond
 	// yieldRest is a little longer than the one-second retry delay of a task that is left to another worker. It has two
 	// uses:
-	//   - A receiver that has kept no message for this long pauses when it leaves a task to another worker. handOnRest
+	//   - A receiver pauses if, for this long, it has received only tasks that it left to other workers. handOnRest
 	//     is the length of that pause.
 	//   - A receiver waits this long before it gives up a session. That avoids a busy loop if no other receiver accepts
 	//     the session.
 	yieldRest = 1500 * time.Millisecond
 )
 
-// handOnRest is how long a receiver takes no messages after it has left a task to another worker. It is at least
-// twice that task's retry delay, and is random. Otherwise two receivers could stay in step, so that each task is
-// retried just while the worker that can run it is resting.
+// handOnRest is how long a receiver takes no messages after it has left a task to another worker. The pause is random,
+// and at least twice that task's retry delay. Otherwise two receivers could fall into a rhythm in which every retry
+// arrives during a pause of the worker that can run it.
 var handOnRest = backoff.Policy{Min: 2 * time.Second, Max: 2 * time.Second, Late: 0.25}
 
 // yielder lets a receiver yield: give up its place among the receivers that wait for messages. Service Bus
-// guarantees no rotation, so a receiver that always has credit might get every task, although it
-// cannot run them. Credit cannot be withdrawn, so the receiver replaces its link.
+// does not guarantee that receivers take turns. One that always has link credit might get every task, even those that
+// it cannot run. Link credit cannot be withdrawn, so a receiver yields by replacing its link.
 //
 // A receiver that has recently got only other workers' tasks also rests: it briefly requests no messages. Otherwise it
 // would take most of a burst, because passing a task on is faster than running it.
 type yielder struct {
-	own atomic.Int64 // when the last message that this receiver kept arrived, in Unix nanoseconds
+	// own is the arrival time of the last message that was not left to another worker, in Unix nanoseconds.
+	own atomic.Int64
 
 	mu        sync.Mutex
 	spentAt   time.Time // when all yieldBurst yields will be available again
@@ -66,8 +66,8 @@ func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 }
 
 // request makes the receiver yield, so that other receivers get the next messages. It does nothing if the receiver has
-// yielded too often. gaveAway is true if the receiver has just left a task to another worker. In that case, a receiver
-// that has kept no message recently also stops receiving for handOnRest.
+// yielded too often. gaveAway is true if the receiver has just left a task to another worker. If it has done the same
+// with all its recent messages, it also stops receiving for the time handOnRest.
 func (y *yielder) request(gaveAway bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -99,8 +99,8 @@ func (y *yielder) resting() bool {
 	return time.Now().Before(y.restUntil)
 }
 
-// due reports whether, since its last receive call, the receiver was asked to let other receivers get the next
-// messages. It also stores interrupt, so that another such request can cancel the coming receive call.
+// due reports whether a yield was requested since the last receive call, and clears that request. The function
+// "interrupt" must cancel the coming receive call. yielder.request calls it at the next yield.
 func (y *yielder) due(interrupt context.CancelFunc) bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()

@@ -138,13 +138,14 @@ func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) {
 	}
 }
 
-// Messages that are settled quickly keep the receiving link open, but need no renewals. So Service Bus closes the
-// management link as idle. A message that then waits in place must still be given back at shutdown by an AMQP release,
-// which does not raise its delivery count (servicebus/S15).
+// Messages that are settled quickly keep the receiving link open, but need no lock renewals. Renewals use the
+// management link, so Service Bus closes that link as idle. A message that then waits in place must still be given back
+// at shutdown by an AMQP release, which does not raise its delivery count (servicebus/S15).
 func TestRelease_OutlivesAnIdleManagementLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.subscriber()
-		r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour // keeps the message's link from being replaced as idle
+		// The long IdleTimeout stops the receiver from replacing its link while the message waits.
+		r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour
 		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.MessageID == "waits" {
 				return delivery.RetryAfter(time.Hour)
@@ -156,7 +157,7 @@ func TestRelease_OutlivesAnIdleManagementLink(t *testing.T) {
 			time.Sleep(4 * time.Minute)
 		}
 		w.send(r.Topic, "waits")
-		time.Sleep(25 * time.Minute) // only the renewals keep the receiving link open
+		time.Sleep(25 * time.Minute) // meanwhile, only the message's lock renewals keep the receiving link open
 		stop()
 		if e := w.settled("waits"); e.Disposition != "released" || e.Delivery != 1 {
 			t.Errorf("delivery %d was %s, want the first to be released", e.Delivery, e.Disposition)

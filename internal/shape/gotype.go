@@ -12,10 +12,12 @@ import (
 	"time"
 )
 
-// examples caches the results of the function Of by type, because a workflow declares its steps again in every attempt.
+// examples caches the results of [Of] by type. Every attempt of a workflow declares its steps again, and so requests
+// the same examples again.
 var examples sync.Map
 
-// Of returns an example of what encoding/json decodes into a T. It calls no method of T.
+// Of returns an example of the JSON that encoding/json can decode into a T, such as {"approved":false}. It calls no
+// method of T.
 func Of[T any]() Example {
 	t := reflect.TypeFor[T]()
 	cached, _ := examples.Load(t)
@@ -37,8 +39,8 @@ func Nullable(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
 }
 
-// describer builds the Node for a Go type. It caches the Node of each struct by nesting depth, because structs that
-// refer to each other, as those of an SDK do, would otherwise be visited many times.
+// describer builds the Node for a Go type. It caches one Node per struct type and nesting depth. Without the cache,
+// structs that refer to each other, as in an SDK, would be visited many times.
 type describer map[level]*Node
 
 type level struct {

@@ -73,8 +73,9 @@ func parametersAt(now int64, parameters []azcosmos.QueryParameter) []azcosmos.Qu
 	return all
 }
 
-// correct sets the clock to a response's Date header, unless that date lies between sent and received, which
-// were read from this clock. It reports whether the clock was wrong by over a second.
+// correct sets the clock to a response's Date header, unless that date falls within the time of the request. The
+// arguments "sent" and "received" are the request's start and end, by this clock. correct reports whether the clock was
+// wrong by over a second.
 func (c *Clock) correct(header http.Header, sent, received time.Time) (wrong bool) {
 	date, err := http.ParseTime(header.Get("Date"))
 	if err != nil || sent.Unix() <= date.Unix() && date.Unix() <= received.Unix() {

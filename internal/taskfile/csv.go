@@ -12,8 +12,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// sheet is a table whose columns are known. A row's payload is an object of strings, so that
-// a postcode keeps its leading zero and an amount its digits.
+// sheet is a table whose columns are known. Every value in a row's payload is a JSON string, so that values such as the
+// postcode 01234 and the amount 1.50 stay exactly as written.
 type sheet struct {
 	Options
 	table
@@ -115,8 +115,8 @@ func (s sheet) checkRow(r record) error {
 	return nil
 }
 
-// suspect returns the line that an error should suggest skipping if r does not fit the columns. That is usually r.
-// But if the header has only one column and r has more, it is the header, which may really be a title line.
+// suspect returns the line to blame when r does not fit the columns; the error suggests skipping that line. It usually
+// returns r. It returns the header if the header has one column and r has more, because such a header may be a title.
 func (s sheet) suspect(r record) record {
 	if len(r.values) > len(s.columns) && len(s.header.values) == 1 && s.header.line > 0 {
 		return s.header

@@ -63,7 +63,8 @@ func detect(base table, separators string) (table, error) {
 	case len(splitting) > 0:
 		return splitting[0], nil // reading the table will report the row that does not fit
 	}
-	// No separator splits the first line. The table has one column, unless its header is missing or below a title.
+	// No separator splits the first line, but that line may be a title, or the header may be missing. So look for a
+	// separator that splits a later row. If there is none, the table has one column.
 	for _, t := range all {
 		if _, isEven := t.measure(); !isEven && t.splitsARow() {
 			return t, nil

@@ -12,11 +12,11 @@ import (
 
 const (
 	maxDoubts    = 10 // the most rows that one error lists
-	maxNameWords = 8  // how many words of a column's name are compared with its values
+	maxNameWords = 8  // the most words of a column's name that isLabel searches for in a cell
 )
 
-// checkDoubts returns an error that lists the rows that may not be tasks, such as totals and footers. One odd value is
-// not enough to list a row, because a false alarm would reject a correct file.
+// checkDoubts returns an error that lists the rows that do not look like tasks, such as totals and footers. A false
+// alarm would reject a correct file, so a single unusual value is not enough to list a row.
 func (s sheet) checkDoubts() error {
 	var sample []record
 	var lastLine int
@@ -35,7 +35,8 @@ func (s sheet) checkDoubts() error {
 	doubts := s.doubtAlignment(sample)
 	above := tally{columns: make([]columnTally, s.width)}
 	err = s.eachRow(func(r record) (bool, error) {
-		values, kind := r.names()[:min(s.width, len(r.values))], "" // A row has fewer than s.width values only if it is a line of dashes or a footer that counts the rows.
+		// min is needed only for a line of dashes or a row-count footer. Other rows have at least s.width values.
+		values, kind := r.names()[:min(s.width, len(r.values))], ""
 		switch {
 		case s.Accept.has(r.line):
 		case isDecoration(values):
@@ -61,8 +62,9 @@ func (s sheet) checkDoubts() error {
 	return errors.Join(append(doubts, err)...)
 }
 
-// doubtAlignment reports a table whose columns are aligned with blanks. The number of blanks depends on the widest
-// value, so the same row would have another payload, and be another task, in the next export.
+// doubtAlignment reports a table whose columns are padded with spaces. The padding would be part of each payload, and
+// depends on the column's widest value. In the next export, the same row could thus get a different payload, and count
+// as a new task.
 func (s sheet) doubtAlignment(sample []record) []error {
 	padded := func(v string) bool { return strings.HasSuffix(v, " ") || strings.Contains(v, "  ") }
 	for i, name := range s.header.values[:s.width] {
@@ -130,7 +132,7 @@ var totalWords = strings.Fields(`total totals subtotal subtotals sum summe gesam
 	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계
 	average count durchschnitt mittelwert anzahl`)
 
-// totalLabel reports whether text is just a word such as "Total", and whether it contains such a word.
+// totalLabel looks for one of totalWords in text. It returns true, true for "Total", and false, true for "Total due".
 func totalLabel(text string) (is, contains bool) {
 	words := strings.FieldsFunc(strings.TrimPrefix(strings.ToLower(text), "grand "), func(r rune) bool { return r == ':' || unicode.IsSpace(r) })
 	contains = slices.ContainsFunc(words, func(w string) bool { return slices.Contains(totalWords, w) })
@@ -176,7 +178,8 @@ func (t *tally) isTotal(values []string, isLast bool) bool {
 	var label string
 	var sums, gaps, textGaps, texts int
 	first := slices.IndexFunc(t.columns, func(c columnTally) bool { return c.filled > 0 })
-	// unnamed is true if the row lacks the identifier that starts every row above it.
+	// unnamed is true if the row seems to lack an ID in the first used column. Either the cell is empty although all
+	// cells above it are filled, or it has no digit although all of them have one.
 	unnamed := first >= 0 && (t.columns[first].filled == t.rows && values[first] == "" || t.columns[first].withDigit == t.rows && !hasDigit(values[first]))
 	for i, value := range values {
 		c := t.columns[i]

@@ -30,7 +30,8 @@ func listWarning(payload []byte) string {
 }
 
 // enclosedList returns the largest list inside value, and its path. A list is an array of objects, or an object with
-// numbered rows, starting at "0". Lists inside an object that has an id are ignored.
+// numbered rows, such as {"0":…,"1":…}. An object with an id field, such as "orderId", counts as a single record, so
+// lists inside it are ignored.
 func enclosedList(value jsontext.Value, nesting int) (path []string, list jsontext.Value) {
 	if value.Kind() == '[' && jsontext.Value(trim(value)[1:]).Kind() == '{' {
 		return nil, value

@@ -42,15 +42,15 @@ type Options struct {
 type Row struct {
 	Line       int
 	Submission client.Submission
-	Text       []byte // the row's JSON; nil if the row is only a payload
+	Text       []byte // the row's JSON if it is a whole submission; nil if it is only a payload
 	Err        error  // why this row is not a task; the other rows are unaffected
 	Warning    string // why the row may not be meant as one task
 	KeyColumn  string // the column or field that supplied the row's idempotency key, if any
 	List       *List  // set if the payload is an object that wraps a list
-	Offset     int64  // the bytes of decoded text up to the end of the row
+	Offset     int64  // the byte offset of the row's end in the decoded text
 
-	// PayloadLF is the payload with LF for each line end, if a CSV value has CR or CRLF.
-	// It identifies the row, because converting a file's line ends must not change a key.
+	// PayloadLF is the payload with its line ends converted to LF. It is set only if a CSV value contains CR or CRLF.
+	// Identity uses it, so that converting a file's line ends does not change the row's idempotency key.
 	PayloadLF []byte
 }
 
@@ -74,7 +74,7 @@ type File struct {
 	Format  string   // the format's name for display, such as "JSON Lines"
 	Columns []string // the column names of a CSV file
 	Notes   []string // messages for the user about what was skipped or split automatically
-	Whole   *Row     // if the rows come from a list inside an object: that object, read as one task
+	Whole   *Row     // if a file such as {"value":[…]} was split into rows, the whole object as one task
 
 	rows func(yield func(Row) bool) error
 }

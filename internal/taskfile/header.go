@@ -13,7 +13,7 @@ import (
 
 const (
 	maxTitleRows = 5
-	sampleRows   = 100 // how many rows are compared with the header and with the first row
+	sampleRows   = 100 // how many rows are sampled to check the file's layout, such as which line is the header
 )
 
 // findTitle returns the title rows above a CSV file's header, or nil if in doubt. Title rows must have fewer

@@ -98,8 +98,8 @@ func mayWrapList(head []byte) bool {
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
 }
 
-// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. It does not split an array under
-// another name, because that could just as well be part of one payload.
+// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An object such as {"items":[…]} stays
+// one task, because its array could just as well be part of one payload.
 func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
@@ -140,7 +140,7 @@ func (f *File) Join() {
 // List describes a JSON object that wraps an array. It can be submitted as one task, or as one task per element.
 // The two ways give different idempotency keys, so using both would do the work twice.
 type List struct {
-	Whole  Row  // the object as one task; without the key column, its idempotency key is derived from its values
+	Whole  Row  // the object as one task; if it has no key column, its idempotency key is derived from its values
 	IsPage bool // the object has the form {"value":[…]}, like a page from an Azure API
 
 	array     []byte
@@ -154,7 +154,9 @@ func (o Options) list(whole Row) *List {
 	if payload.Kind() != '{' || !bytes.ContainsRune(payload, '[') || whole.Submission.ExecutionID != "" {
 		return nil
 	}
-	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) { // The last page of an API's list has no annotation such as nextLink, so an array of objects counts too.
+	// Treat {"value":[…]} as a page from an API if it has a paging field such as nextLink. The last page has no such
+	// field, so also accept an array that contains objects.
+	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) {
 		l.array, l.IsPage = payload[w.start:w.end], true
 	} else if whole.Submission.IdempotencyKey == "" {
 		_, l.array = enclosedList(payload, maxNesting)
@@ -165,9 +167,9 @@ func (o Options) list(whole Row) *List {
 	return &l
 }
 
-// Elements returns a row for each key under which an element of the list may have been submitted before: the key
-// that is derived from its values, and the key in its key column. The first element also gets a row for each of its
-// other fields, in case an earlier submit passed that field as --key-column.
+// Elements returns the ways in which the list's elements may have been submitted before, one row per idempotency key.
+// Each element gets a row with the key derived from its values, and a row with the key in its key column. The first
+// element also gets a row for each of its other fields, in case an earlier submit passed that field as --key-column.
 func (l *List) Elements() (rows []Row) {
 	_ = Options{Type: l.Whole.Submission.Type}.jsonRows(l.array, 0, func(r Row) bool { // the array is valid
 		if r.List != nil {

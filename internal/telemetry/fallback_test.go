@@ -155,7 +155,7 @@ func TestFallback_ErrorsWaitForOneTimeoutAtMost(t *testing.T) {
 						if waited := time.Since(start); waited > confirmTimeout {
 							t.Errorf("slot %d waited %v", slot, waited)
 						}
-						if slot > 0 { // the slow collector accepts the first line in time
+						if slot > 0 { // the slow collector accepts slot 0's line in time, so it need not be printed
 							out.expect(t, fmt.Sprint("slot=", slot), 1)
 						}
 					})

@@ -23,8 +23,8 @@ func (p Providers) Logger(log *slog.Logger) *slog.Logger {
 			slog.String("remedy", "to see every line here, set "+consoleVariable+"=all"))
 		local = deferred{local, p.fallback}
 	}
-	// The exporting handler must come first. p.fallback flushes the export queue, and discards a record's console line
-	// if the flush succeeds. The record must already be in the queue by then.
+	// The order matters. p.fallback holds back each console line, and discards it after a successful flush of the
+	// export queue. The exporting handler comes first, so that the line's record is part of that flush.
 	return slog.New(slog.NewMultiHandler(sent, local))
 }
 

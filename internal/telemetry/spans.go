@@ -11,9 +11,9 @@ import (
 // inside a trace that is not sampled. The SDK would still create such a span, to give it an ID. sparing
 // returns the parent span instead, so outgoing messages carry the parent's ID.
 //
-// Skipping the sampler is safe under a local parent, because every sampler that OTEL_TRACES_SAMPLER can
-// select makes the same decision for all spans of one trace in a process. Most also follow a remote parent's
-// decision; see follows. The sampler still decides for each new trace.
+// It is safe not to ask the sampler if the parent span is from this process. Every sampler that OTEL_TRACES_SAMPLER can
+// select makes the same decision for all spans of one trace in a process. If the parent is from another process, it is
+// safe only with a sampler that adopts the parent's decision, as most do. The sampler still decides for each new trace.
 type sparing struct {
 	trace.TracerProvider
 	off     bool

@@ -35,7 +35,7 @@ func TestTracer_SkipsUnsampledSpans(t *testing.T) {
 		"off, a trace that has another root":                {by: silence, in: t.Context(), with: []trace.SpanStartOption{trace.WithNewRoot()}, handed: true},
 		"on, a trace begins":                                {by: on, in: t.Context(), span: true},
 		"on, within a trace that is kept elsewhere":         {by: on, in: within(from(true, trace.FlagsSampled)), span: true},
-		"on, within a trace that is not kept elsewhere":     {by: on, in: within(from(true, 0)), span: true}, // the remote parent is not sampled, but the local sampler still decides
+		"on, within a trace that is not kept elsewhere":     {by: on, in: within(from(true, 0)), span: true}, // this sampler ignores the remote parent's decision
 		"on, within a span of this process, kept":           {by: on, in: within(from(false, trace.FlagsSampled)), span: true},
 		"on, within a span of this process, not kept":       {by: on, in: within(from(false, 0)), handed: true},
 		"on, another root within a span that is not kept":   {by: on, in: within(from(false, 0)), with: []trace.SpanStartOption{trace.WithNewRoot()}, span: true},

@@ -27,14 +27,17 @@ type Outage struct {
 	State  string               `json:"state"` // Open or Throttled
 	Cause  message.FailureClass `json:"cause"`
 	Since  time.Time            `json:"since"`
-	Until  time.Time            `json:"until"` // when the Retry-After ends, or when the breaker is dropped if no call tests it
+	// Until is when the Retry-After ends. For a circuit breaker, it is when this record expires, unless a trial call
+	// extends it.
+	Until time.Time `json:"until"`
 
 	// Consumer distinguishes queues or subscriptions that have the same name in different Service Bus namespaces. It
 	// is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
-	// Only is the name of a process that uses its in-memory state instead of this record. For a circuit breaker, that
-	// is the process that stored the outage, and the field is cleared when another process also reports the outage or
-	// reserves a trial call. For a Retry-After, it is the process that last extended the outage.
+	// Only names the one process that ignores this record's waiting times, and uses its in-memory state instead.
+	// For a Retry-After, that is the process that last extended the outage.
+	// For a circuit breaker, it is the process that stored the outage. The field is cleared as soon as a second process
+	// reports the outage or reserves a trial call.
 	Only string `json:"only,omitzero"`
 	// Trials holds the earliest time of the next call that tests whether the downstream has recovered. It is indexed by
 	// how likely that call is to succeed: Untried, OwnFailure or SuspectTask.

@@ -21,8 +21,8 @@ type Pause struct {
 	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB
 }
 
-// Deadline adjusts a task's deadline for pauses of its type. A deadline never passes during a pause, and
-// a resume restarts it with the given length.
+// Deadline extends a task's deadline for pauses of its type. The deadline never passes during a pause. After a resume,
+// the task gets its full waiting time again, which the caller passes as length.
 func (p Pause) Deadline(deadline, now time.Time, length time.Duration) time.Time {
 	if p.Paused {
 		return message.Latest(deadline, now.Add(length))

@@ -52,16 +52,17 @@ type Permit interface {
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
-		// Leave the task to a worker that has its handler. The exception is a message that the reconciler has
-		// resent, which is never retried. For that message, read the claim: it may hold a result whose event was lost.
+		// Leave the task to a worker that has its handler. A message that the reconciler has resent (a.redundant) is
+		// not passed on, because it is never retried. This worker goes on to read that task's claim, which may hold a
+		// result whose completion event was lost.
 		if !expired && !a.redundant() && a.Peers != nil {
 			if having, live, _ := a.Peers(ctx, a.task.Type, time.Time{}); having > 0 {
 				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}
-		// Admit the task, so that its claim records that no handler exists. Do not admit it if it has expired, or if
-		// the database is not known to have format 2. A worker of format 1 would mistake such a claim for the claim of
-		// a non-idempotent task.
+		// Normally the task is admitted, only so that its claim records that no handler exists. That requires database
+		// format 2: a worker of format 1 would mistake such a claim for the claim of a non-idempotent task. So postpone
+		// the task if format 2 is not confirmed. Also postpone it if it has expired.
 		if expired || a.requireFormat(ctx, message.Format2, "no-handler") != nil {
 			return a.postponeUnknownType(ctx, nil), false
 		}
@@ -73,7 +74,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	}
 	if expired || a.Admission == nil {
 		a.admitsLate = a.Admission != nil
-		return later, true // acquire decides from the claim whether the task may run
+		return later, true // even if the message is past its notAfter, the claim may allow a run; acquire decides
 	}
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
 		return later, true
@@ -85,15 +86,15 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
-// admitAcquired requests the permit after the claim was acquired. admit requests none for a message that is past its
-// notAfter, but the claim may have a later notAfter, so that the task still runs. That happens when a workflow that has
-// waited for weeks is replayed.
+// admitAcquired requests the permit for a task whose claim is already acquired. It is needed if the message is past its
+// notAfter, because admit then requests no permit. The task still runs if its claim has a later notAfter. That happens
+// when a workflow that has waited for weeks is replayed.
 func (a *attempt) admitAcquired(ctx context.Context) {
 	current := a.lease.Claim()
 	a.task.Deadline = a.deadline(&current)
 	if a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit == nil {
-		// The task must wait, so skip its call and retry after a second. That retry carries the claim's later notAfter.
-		// admit therefore requests a permit for it as usual, which decides how much longer the task waits.
+		// The task must wait, so skip its call and retry after a second. The retry message carries the claim's later
+		// notAfter, so it goes through the usual admission in admit. The rest of the wait is decided there.
 		a.permit = closedPermit{time.Second}
 	}
 }
@@ -127,8 +128,9 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 		o.After = wait
 		return o, true
 	}
-	// The task may have been cancelled while it waited for the rate limit that all workers share. Only a write to
-	// the claim reveals that, so renew the lease. A non-idempotent step writes callStarted anyway.
+	// The task may have been cancelled while it waited for the rate limit that all workers share. Only a write to the
+	// claim reveals that, so renew the lease. A non-idempotent step needs no renewal, because it is about to write
+	// callStarted.
 	if step.Idempotent && a.handler.Limits.FleetRate.Calls > 0 && time.Since(began) > briefWait {
 		if err := a.lease.Renew(ctx); err != nil {
 			return skipped("the lease could not be renewed: " + err.Error()), true

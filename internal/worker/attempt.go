@@ -21,10 +21,12 @@ type attempt struct {
 	delivery delivery.Delivery
 	task     Task
 	handler  *handler.Handler  // nil if this worker has none for the type
-	key      journal.KeyWindow // the key window of all the handler's steps; a workflow has one per step instead
+	key      journal.KeyWindow // the key window that the handler's steps share; in a workflow, each step has its own
 	schedule claim.Schedule
 
-	presentID string // the id that the decoder derived; findFormer may switch the task to a former id
+	// presentID is the claim id that the current settings derive from the message. It stays the same when findFormer
+	// switches the task to a former id.
+	presentID string
 
 	flow     *flow            // set by acquire, if the handler is a workflow
 	permit   Permit           // set by admit; may be nil
@@ -78,7 +80,8 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 	}
 	req := a.claimRequest(ctx)
 	if a.handler == nil {
-		_, state, err = a.Claims.Acquire(ctx, req) // only records in the claim that the task waits for a handler
+		// Without a handler, Acquire takes no lease. It only records in the claim that the task waits for a handler.
+		_, state, err = a.Claims.Acquire(ctx, req)
 		return state, err
 	}
 	for {
@@ -131,8 +134,8 @@ func (a *attempt) close() {
 // record applies the decision d (complete, fail or wait) to the claim, even during shutdown, and closes the lease. If
 // another worker has taken over, record returns the state of that worker's claim.
 //
-// The write may find the signal that a workflow was about to wait for. The lease then stays open and the returned
-// state is claim.Acquired, so that the workflow can continue.
+// If d is to wait for a signal, the write may reveal that the signal has just arrived in the claim. The lease then
+// stays open and the returned state is claim.Acquired, so that the workflow can continue.
 func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.State, err error) {
 	defer func() {
 		if state.Kind != claim.Acquired {
@@ -140,7 +143,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 			a.returnPermit()
 		}
 	}()
-	ctx, a.decision = context.WithoutCancel(ctx), d // the lease gives each write its own timeout
+	ctx, a.decision = context.WithoutCancel(ctx), d // the write cannot hang, because the lease gives it a timeout
 	switch {
 	case d.Action == journal.Complete:
 		state, err = a.complete(ctx, d.Result)

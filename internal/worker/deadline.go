@@ -27,8 +27,8 @@ func (a *attempt) pausedSchedule() claim.Schedule {
 	return s
 }
 
-// extendDeadline is called after a step was applied or accepted. If more than half of the time until the task's
-// deadline has passed, the task gets a new deadline, so that it can finish its remaining work (worker/W7).
+// extendDeadline is called after the downstream has applied or accepted a step. If the task has used more than half of
+// its allowed time, it gets a new deadline, so that it can finish its remaining work (worker/W7).
 func (a *attempt) extendDeadline() {
 	now, current := a.delivery.BrokerNow(), a.lease.Claim()
 	enqueued, length := cmp.Or(a.delivery.OriginalEnqueuedAt, now), a.handler.DeadlineLength()

@@ -78,7 +78,7 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) {
 	}
 }
 
-// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// A new version of the handler continues a task if the steps that may have been applied are unchanged (claim/C11).
 func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 	for name, test := range map[string]struct {
 		before, after string
@@ -103,8 +103,8 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 	}
 }
 
-// If a claim has no stored list of steps, a changed handler may continue the task (claim/C11). It makes no call if it
-// has renamed a finished step, or made the pending step non-idempotent (worker/W1).
+// If a claim has no stored list of steps, a changed handler may continue the task (claim/C11). But the task fails
+// without another call if the change renames a finished step, or makes the pending step non-idempotent (worker/W1).
 func TestDeploy_ClaimWithoutAPlan(t *testing.T) {
 	for after, adopted := range map[string]bool{"a:v2 b:v2 -c": true, "renamed b -c": false, "a -b c": false} {
 		withEnv(t, func(t *testing.T, b *env) {
@@ -122,6 +122,7 @@ func TestDeploy_ClaimWithoutAPlan(t *testing.T) {
 	}
 }
 
+// A worker crashes during an idempotent call, and the key window passes. The next worker must not repeat the call.
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) {
 	for _, after := range []string{"a -b", "a b"} {

@@ -80,7 +80,7 @@ func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) {
 	})
 }
 
-// Invariant claim/C14: a replay that is reported as safe acquires the claim and may call the downstream.
+// Invariant claim/C14: if a replay is reported as safe, then it acquires the claim and may call the downstream.
 func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) {
 	for _, test := range []struct {
 		steps string
@@ -183,7 +183,9 @@ func TestPayloads_DifferByTheirLastDigit(t *testing.T) {
 		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
 		b.drain(one)
 		b.wantEnd(other, message.IdempotencyKeyReused, journal.EffectApplied, 1)
-		b.edit(func(c *claim.Claim) { c.Digits = "" }) // claims in database format 1 have no Digits
+		// Digits is what tells such payloads apart. A claim in database format 1 lacks it, and must still match a
+		// duplicate.
+		b.edit(func(c *claim.Claim) { c.Digits = "" })
 		b.wantEnd(one, "", journal.EffectApplied, 1)
 	})
 }

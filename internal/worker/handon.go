@@ -19,10 +19,12 @@ func hopLimit(live int) int {
 	return min(perWorker*max(live-1, 1), most)
 }
 
-// handOn retries a task after a second, so that a live worker with its handler can get it. It does not touch the claim.
+// handOn passes on a task for which this worker has no handler. It requests a retry after a second, which a worker that
+// has the handler may receive. It does not touch the claim.
 func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: the task waits for a worker that has it, and is live or has just stopped", a.task.Type)
-	// Never back off while keeping the message locked: the worker with the handler could not receive it.
+	// Back off once the task has been passed on maxHops times, unless retries wait in place. There the message would
+	// stay locked during the backoff, so the worker with the handler could not receive it.
 	if a.delivery.Hops >= maxHops && !a.delivery.InPlace {
 		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
 	}
@@ -43,7 +45,9 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 		return s
 	}
 	name, live, err := w.peerWith(ctx, e.Handlers, time.Time{})
-	if name == "" { // retry with fresh registrations: a worker may have started just before the message was sent
+	// The cached registrations may lack a worker that has just started. So try again with registrations that were read
+	// after this message was received.
+	if name == "" {
 		name, live, err = w.peerWith(ctx, e.Handlers, d.Received)
 	}
 	switch a.task.Type = name; {
@@ -59,8 +63,8 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 	return a.handOn(ctx, hopLimit(live))
 }
 
-// peerWith returns the first of the given handler names that some live worker has registered, or "" if there is
-// none. It also returns the number of live workers.
+// peerWith returns the first of the given handler names that some live worker has registered, or "" if there is none.
+// It also returns the number of live workers. See Worker.Peers for the argument "since".
 func (w *Worker) peerWith(ctx context.Context, handlers []string, since time.Time) (name string, live int, err error) {
 	for _, name := range handlers {
 		if name == "" {

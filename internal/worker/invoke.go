@@ -40,14 +40,18 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	input := a.input(step)
 	if step.Idempotent || kind != claim.KindCall {
 		a.lease.OnCancel(func() { cancel(ErrCancelled) })
-	} else { // a cancel request may stop a non-idempotent call only before it is sent, or its outcome would be lost
+	} else {
+		// Interrupting a non-idempotent call would leave its outcome unknown. So a cancel request can stop such a call
+		// only before it is sent.
 		input.Barred = func() string { return cmp.Or(a.barred(ctx), a.tooLate()) }
 	}
 	if step.Idempotent && kind == claim.KindCall && !a.delivery.ExpiresAt.IsZero() {
 		input.Barred = a.tooLate
 	}
 
-	var inTime atomic.Bool // the handler returned before the timeout, so any timeout was caused by a middleware
+	// inTime is set if the handler returned before the step's timeout. If the step still times out, a middleware was
+	// slow, not the downstream.
+	var inTime atomic.Bool
 	timed := func(ctx context.Context, c handler.Call) handler.Outcome {
 		defer func() { inTime.Store(time.Since(start) < step.Timeout) }()
 		return f(ctx, c)
@@ -104,7 +108,7 @@ func (a *attempt) input(step handler.Step) handler.Call {
 	return c
 }
 
-// Original returns the message as its producer sent it, which implements message.Source. It is safe to call from a
+// Original implements message.Source. It returns the message as its producer sent it. It is safe to call from a
 // handler's goroutine.
 func (a *attempt) Original() message.Original {
 	m := a.delivery.Original(a.task.Payload)

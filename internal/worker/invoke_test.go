@@ -136,8 +136,9 @@ func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 	})
 }
 
-// A handler's description may be any text, but the claim, the event and the dead letter store one short line. So no
-// description keeps a task from failing (claim/C8), or its failure from being stored and published (worker/D1).
+// A handler may describe a failure with any text, even megabytes or invalid UTF-8. The claim, the event and the dead
+// letter store only one short line. So the task can always be marked as failed (claim/C8), and its failure can always
+// be stored and published (worker/D1).
 func TestInvoke_TruncatesDescriptions(t *testing.T) {
 	for name, words := range map[string]string{"no text": "\xff\xfe", "megabytes": strings.Repeat("x", 3<<20), "lines": "one\r\ntwo"} {
 		for how, answer := range map[string]func() message.Outcome{

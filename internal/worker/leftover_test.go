@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// failBeforeItsTimer ends the workflow's wait with a signal, and then fails run 1. It returns the task of the
-// message that is still scheduled for the wait's timeout.
+// failBeforeItsTimer ends the workflow's wait with a signal, and then fails run 1. The message for the wait's timeout
+// is then still scheduled. The result is that message's content, so that a test can deliver it late.
 func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	f.receive("timer")
 	f.signal("s", "true")
@@ -23,8 +23,8 @@ func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	return f.task
 }
 
-// The message that run 1 scheduled for a wait's timeout arrives while run 2 waits for a retry. It is completed without
-// a write to the claim (claim/C24), and does not wait too (worker/W3).
+// The message that run 1 scheduled for a wait's timeout arrives while run 2 waits for a retry. The worker completes
+// that message without writing the claim (claim/C24), and schedules no second retry for it (worker/W3).
 func TestLeftover_ChangesNothingInALaterRun(t *testing.T) {
 	withFlow(t, "@s a", func(t *testing.T, f *flowEnv) {
 		timer := f.failBeforeItsTimer()
@@ -44,8 +44,7 @@ func TestLeftover_ChangesNothingInALaterRun(t *testing.T) {
 	})
 }
 
-// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
-// failed.
+// A message of run 1 arrives after run 3 has failed. Its dead letter must name run 3, not run 1 (claim/C24).
 func TestLeftover_OnAnExistingQueueReportsTheClaimsRun(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.onExistingQueue()
@@ -60,9 +59,8 @@ func TestLeftover_OnAnExistingQueueReportsTheClaimsRun(t *testing.T) {
 	})
 }
 
-// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
-// failed.
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// A message of run 1 arrives during a replay, long after run 1's deadline. The replay's own deadline must still apply
+// (claim/C24). The task is retried until that deadline, and then fails instead of waiting for ever (worker/W3).
 func TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.onExistingQueue()
@@ -105,9 +103,9 @@ func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.
 	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
 		f.receive("timer")
 		f.outcomes["a"] = refusal
-		// Here a duplicate message fails the task. That duplicate may never reach the dead-letter queue: its lock may
-		// have been lost, and its redelivery dropped during the sleep. So the message that was scheduled for the
-		// end of the sleep must be dead-lettered too.
+		// Here a duplicate message fails the task, instead of the timer message that ends the sleep. The timer message
+		// must be dead-lettered too, because the duplicate may never reach the dead-letter queue. For example, the
+		// duplicate may have lost its lock, and a worker may have dropped its redelivery while the workflow slept.
 		f.retry("duplicate")
 		f.receive("timer")
 		f.expect("dead-letter, DownstreamRejected none: a")

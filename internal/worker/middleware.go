@@ -22,8 +22,8 @@ type request struct {
 	input       handler.Call
 	deliveryCtx context.Context // cancelled at the end of the shutdown grace period
 
-	// outcome is nil at first. When f starts, outcome is set to the placeholder "running". If the request is rejected
-	// before then, outcome is set to the reason, and f can no longer start.
+	// outcome is nil at first. It holds the placeholder "running" while f runs, and then the result of f. If
+	// request.prevent stores an outcome first, as when a middleware does not call next, f can no longer start.
 	outcome atomic.Pointer[journal.Observation]
 	decided chan struct{} // closed when outcome is final
 }
@@ -113,9 +113,9 @@ func (r *request) mustNotStart() string {
 	return cmp.Or(r.barred(r.deliveryCtx), r.tooLate())
 }
 
-// refuse sets the outcome of a request whose middleware did not call next. If the middleware rejects a call, the
-// task can fail. If it rejects a poll or lookup, that request is retried, because the rejection does not show
-// whether the earlier call was applied.
+// refuse sets the outcome of a request whose middleware did not call next. The parameter "advice" is the middleware's
+// result. A permanent error can fail the task only if the request is a call. A skipped poll or lookup is retried
+// instead, because it is still unknown whether the earlier call was applied.
 func (r *request) refuse(advice handler.Outcome) {
 	o := skipped(message.NotPassedOn + advice.Description)
 	o.Retry, o.After = advice.Retry, advice.After

@@ -46,8 +46,8 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 	}
 }
 
-// A handler that polls makes no call at database format 1. After the upgrade, its step is called once (worker/W4), and
-// the next step gets the poll's result.
+// Database format 1 does not support polling, so a step that polls makes no call until the format is upgraded. The step
+// is then called once (worker/W4), and the next step gets the poll's result.
 func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")

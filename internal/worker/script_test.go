@@ -19,7 +19,7 @@ var (
 	timedOut  = message.Outcome{Effect: message.EffectUnknown, Retry: true, Description: "timeout"}
 	accepted  = message.Outcome{Effect: message.EffectAccepted, Status: 202, Operation: "/operations/1"}
 	pending   = message.Outcome{Effect: message.EffectAccepted}
-	// crashed simulates a crash: it disconnects worker-1 from Cosmos DB during the call.
+	// When a script reaches this outcome, worker-1 is disconnected from Cosmos DB during the call, as in a crash.
 	crashed = message.Outcome{Effect: message.EffectUnknown, Description: "crash"}
 )
 

@@ -32,12 +32,12 @@ func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	return d
 }
 
-// position tells runStep what it needs to know about the rest of the handler, so that it needs no list of steps.
+// position describes a step's place in its handler. With it, runStep does not need the handler's list of steps.
 type position struct {
 	last        bool              // this is the last step, so its result is the task's result
 	key         journal.KeyWindow // the step's key window; outside a workflow, all steps share it
 	longestCall time.Duration     // the longest call timeout, which must fit before the end of the key window
-	workflow    bool              // runStep does not store the result: the workflow's next write does
+	workflow    bool              // the step is in a workflow, whose next claim write stores the result
 }
 
 // runStep advances one step as far as this attempt can. Outside a workflow, it stores the step's result before it
@@ -91,7 +91,7 @@ func (a *attempt) decide(step handler.Step, at position, o journal.Observation) 
 	})
 }
 
-// call makes the step's downstream call, if admission and the lease allow it.
+// call makes the step's downstream call, unless the task is held back (as by a pause) or authorise forbids the call.
 func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWindow) journal.Observation {
 	if o, held := a.heldBack(ctx, step); held {
 		return o
@@ -128,8 +128,8 @@ func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Obs
 // authorise returns why the step must not be called now, or "". Every call needs a valid lease. For a non-idempotent
 // step, authorise first saves callStarted (worker/W1). An idempotent call must fit in its key window (worker/W2).
 func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.KeyWindow) string {
-	// Make sure that the lease outlasts a short call, so that the call can finish during an outage of Cosmos DB.
-	// A long call relies on renewals.
+	// Make sure that the lease outlasts the call, so that the call can finish during an outage of Cosmos DB. Require at
+	// most about half a lease for that. A call with a longer timeout relies on renewals.
 	cover := min(step.Timeout, (a.Claims.Lease-a.Claims.OwnerMargin)/2)
 	if err := a.lease.Ensure(ctx, cover+a.Claims.Timeout); err != nil {
 		return "the lease could not be renewed: " + err.Error()

@@ -173,8 +173,8 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	a.Log.LogAttrs(ctx, level, "handled", attrs...)
 }
 
-// noteEffect remembers the request that the delivery's log line describes: the newest call, or the poll or lookup
-// that revealed the call's outcome. A read-only step does not replace an earlier call.
+// noteEffect sets a.called to the request that the delivery's log line will describe: the newest call, or the poll or
+// lookup that revealed the call's outcome. A read-only step's request is used only if a.called is still empty.
 func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Outcome) {
 	decides := r.Kind == claim.KindCall || o.Kind == handler.Applied || r.Kind == claim.KindPoll && o.Kind == handler.NotApplied
 	if decides && (!step.ReadOnly || a.called.Effect == "") {
@@ -182,9 +182,10 @@ func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Ou
 	}
 }
 
-// effect returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That
-// distinguishes a delivery that did the work from a duplicate, since both are logged as "done". a.decision alone
-// is not enough, because it may be about a sleep, a skipped step or the end of a workflow function.
+// effect returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That distinguishes
+// a delivery that did the work from a duplicate, since both are logged as "done".
+// a.decision holds the attempt's last outcome. If that may belong to a sleep, a skipped step or the end of a workflow
+// function, effect uses the recorded call (a.called) instead.
 func (a *attempt) effect() string {
 	switch d := &a.decision; {
 	case d.Outcome == 0,

@@ -48,7 +48,8 @@ func TestBackoff_CountsOnlyThePendingStep(t *testing.T) {
 	})
 }
 
-// Invariant worker/W7: a task that has an effect shortly before its deadline gets a new deadline.
+// The downstream accepts a long-running operation after the task's deadline has passed. The task gets a new deadline
+// (worker/W7), so it can poll until the operation succeeds.
 func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.Polls = true

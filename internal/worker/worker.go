@@ -37,14 +37,14 @@ type Worker struct {
 	// RecordConsumption decides which of several tasks with one type and key consumes a signal (claim/C31).
 	RecordConsumption func(ctx context.Context, task claim.KeyEntry, s journal.Signal) (claim.Consumption, error)
 	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how many
-	// are live in total. A worker that may be restarting is included. The argument "since" is the earliest time at
-	// which the workers' registrations may have been read. While they cannot be read, Peers returns its last counts and
+	// are live in total. A worker that may be restarting is included. The counts come from cached registrations, which
+	// are read again if the cache is older than the time "since". If that read fails, Peers returns its last counts and
 	// an error. If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout time.Duration // the total time allowed for publishing one event, including retries
-	CleanupTimeout time.Duration // the timeout for clearing callStarted, and for a cancelled handler to return
+	CleanupTimeout time.Duration // limits two waits: for a cancelled handler, and for the write that clears callStarted
 	KeyMargin      time.Duration // safety margin at the end of a key window
 
 	Log      *slog.Logger
@@ -93,8 +93,9 @@ func (w *Worker) Wait(ctx context.Context) error {
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
-	// Digits distinguishes payloads whose numbers Fingerprint rounds to the same value (see message.Digits). It is
-	// set only if the payload is JSON inside a JSON string, and Fingerprint was computed from the inner JSON.
+	// Digits distinguishes payloads whose numbers Fingerprint rounds to the same value (see message.Digits). It is set
+	// only if the payload is a string that contains JSON, such as "{\"n\":1}", and Fingerprint was computed from the
+	// JSON inside that string.
 	Digits string
 
 	Source claim.Source
@@ -108,8 +109,9 @@ type Task struct {
 	// Formers lists the ids and payloads that an earlier release or configuration derived from this message. A claim
 	// may already exist under one of those ids.
 	Formers []Former
-	// HasTypeFrom is set if the worker runs with -type-from. That flag can give the same type and key to several tasks
-	// that started without it. A workflow must then reserve each signal, so that only one of those tasks consumes it.
+	// HasTypeFrom is set if the worker runs with -type-from. Tasks that started before that flag was added may now
+	// share a type and key, and so receive the same signal. A workflow must then call Worker.RecordConsumption for each
+	// signal, so that only one of those tasks consumes it.
 	HasTypeFrom bool
 	// Repair is set if an operator or another tool has edited the payload, which may then replace that of a failed
 	// claim (claim/C20).
@@ -118,15 +120,15 @@ type Task struct {
 	NeedsClaim bool
 	// Resubmitted is set if the message is a failed run's dead letter that another tool has sent again (claim/C22).
 	Resubmitted bool
-	// WakeUp is the id of the message that a signal's sender sent to resume the workflow. It is set together with
-	// Signals, and only on an existing queue (claim/C27).
+	// WakeUp is the id of the wake-up message that resumed the workflow after a signal (claim/C27). It is set only on
+	// an existing queue, together with the embedded field Task.Signals.
 	WakeUp string
 	// Advice maps a dead-letter reason to the text that replaces the dead letter's usual description.
 	Advice map[string]string
 }
 
-// digits returns the value that distinguishes payloads which have the same Fingerprint but differ in long decimals.
-// It prefers t.Digits, because Fingerprint may have been computed from another form of the payload.
+// digits returns the value that distinguishes payloads which have the same Fingerprint but differ in long decimals. It
+// must come from the same JSON as Fingerprint. If that JSON is not t.Payload itself, t.Digits has the value.
 func (t *Task) digits() string { return cmp.Or(t.Digits, message.Digits(t.Payload)) }
 
 // DecodeTask decodes a message of the orchestrator's task queue.
@@ -138,7 +140,7 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
 	t := Task{Task: task, Source: claim.TaskQueue, Fingerprint: fingerprint, NeedsClaim: task.RepairedIn > 0}
 	if task.RepairedIn > 0 {
-		t.Repair = &claim.Repair{Run: task.RepairedIn} // the repair's details are stored in the execution instead
+		t.Repair = &claim.Repair{Run: task.RepairedIn} // only Run is needed: the execution stores the repair's details
 	}
 	return t, err
 }
@@ -146,8 +148,9 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 // DecodeError is the error with which a decoder rejects a message and specifies how to dead-letter it.
 type DecodeError struct {
 	DeadLetter delivery.Settlement
-	Summary    string   // logged instead of the description, which may quote the message
-	Formers    []Former // older claim ids of the message; the first whose claim exists replaces DeadLetter.Claim
+	Summary    string // logged instead of DeadLetter.Description, which may quote the message
+	// Formers lists the message's former ids. Reject sets DeadLetter.Claim to the first of them that has a claim.
+	Formers []Former
 
 	// Handlers is set if the only problem is a missing handler, and lists the names that the handler may have.
 	// Until NotAfter, the message is left to a live worker that has one of them.
@@ -159,7 +162,7 @@ func (e *DecodeError) Error() string { return e.Summary }
 
 // DecoderFault is an error in the decoder itself. It does not mean that the message is invalid.
 type DecoderFault struct {
-	Summary  string    // is written to the log, so it must not quote the Service Bus message
+	Summary  string    // the text to log; it must not quote the Service Bus message
 	NotAfter time.Time // the message is retried until this time
 }
 

@@ -18,10 +18,10 @@ import (
 type flow struct {
 	*attempt
 	function *workflow.Run
-	event    workflow.Event // the request to serve next, or the function's end
-	served   bool           // runFunction has already used this flow, and must start a new one
-	declined []string       // the names for which Workflow.Patched returns false, although the journal records them
-	matched  bool           // the workflow function has passed every step and wait that the journal records
+	event    workflow.Event // the function's next request, such as a step, or the news that it has ended
+	served   bool           // runFunction has used this flow, so another run of the function needs a new flow
+	declined []string       // patches that the journal records, but for which Patched returns false (see runRound)
+	matched  bool           // the workflow function has requested every step and wait that the journal records
 	mismatch string         // how the function differs from the journal, or ""
 	waited   bool           // this run of the function has finished a sleep or wait that an earlier delivery began
 
@@ -33,7 +33,7 @@ type flow struct {
 	applied       int          // the journal position of the newest applied step, counting from 1
 	rejected      string       // the name of a step that was rejected after the newest applied step, or ""
 	compensations []compensation
-	undoing       string // the error that the workflow function returned, if any
+	undoing       string // why the compensations run: the workflow function's error, or ""
 }
 
 // proceed is the decision that lets the workflow function continue.
@@ -94,8 +94,8 @@ func (a *attempt) runRound(ctx context.Context) journal.Decision {
 // runFunction runs the workflow function once from its start. In this run, Workflow.Patched returns false for the
 // patch names in declined.
 func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
-	// attempt.acquire has already started the workflow function, with the first round's payload. Start it again
-	// if that run has been used, or if the task is in a later round.
+	// attempt.acquire has already started the workflow function, with the first round's payload. Start it again if an
+	// earlier call of runFunction has advanced it, or if the task is in a later round.
 	if a.flow.served || a.lease.Claim().Rounds.Ended > 0 {
 		a.flow.function.Leave()
 		a.flow = a.startWorkflow()
@@ -228,7 +228,7 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 // appendStep appends the pending step's entry to the journal, and records what the step's call sent.
 func (f *flow) appendStep(e journal.Entry) {
 	sent := f.called.Sent
-	if f.called.Step != e.Name { // a poll or lookup has found the result of an earlier attempt's call
+	if f.called.Step != e.Name { // an earlier attempt made the call, and a poll or lookup has found its result
 		current := f.lease.Claim()
 		sent = current.PendingSent().Sent
 	}

@@ -33,8 +33,8 @@ func (f *flow) consume(ctx context.Context, r handler.Request, w journal.Timer, 
 	return true, nil
 }
 
-// reserveSignal keeps every other task with the same type and key from consuming a signal (claim/C31). If one of
-// them has reserved the signal first, reserveSignal returns the id of its claim.
+// reserveSignal reserves a signal for this task, so that no other task with the same type and business key consumes it
+// (claim/C31). If another task has reserved the signal first, reserveSignal returns that task's claim id.
 func (f *flow) reserveSignal(ctx context.Context, s journal.Signal) (other string, _ error) {
 	switch {
 	case f.task.Source.HasExecution:
@@ -49,16 +49,17 @@ func (f *flow) reserveSignal(ctx context.Context, s journal.Signal) (other strin
 	return first.ClaimID, nil
 }
 
-// indexForRepeats lets a sender that repeats a signal find this task, even if -type-from is set later. That flag can
-// change the task's type, and with it the claim id that the sender derives. The sender then needs the task's message,
-// and an index entry that leads from the business key to the claim. indexForRepeats stores both. Usually they were
-// already stored when the workflow started to wait.
+// indexForRepeats stores the task's message, and an index entry that leads from the business key to the claim. Usually
+// both were already stored when the workflow started to wait.
+//
+// They matter if an operator later sets -type-from, which can change the task's type. A sender that repeats a signal
+// then derives a different claim id, and needs the message and the entry to find this task.
 func (f *flow) indexForRepeats(ctx context.Context) error {
 	if f.lease.Claim().Workflow.Message.Until.After(f.delivery.BrokerNow().Add(claim.RepeatWindow)) {
 		return nil
 	}
 	err := f.storeMessage(ctx, claim.SignalledMessageID(f.task.ExecutionID), claim.RepeatWindow)
-	if errors.Is(err, message.ErrRefused) { // the message is too large to store
+	if errors.Is(err, message.ErrRefused) { // the message is too large, so store only the index entry
 		return f.indexKey(ctx, f.task.ExecutionID, claim.RepeatWindow)
 	}
 	return err

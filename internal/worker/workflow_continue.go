@@ -14,7 +14,8 @@ import (
 // such a workflow would occupy a concurrency slot for ever, and write its claim as fast as it can.
 const roundPause = time.Second
 
-// payload returns the payload of the task's current round: the message's in the first round, and the claim's later.
+// payload returns the payload of the task's current round. The first round uses the message's payload. Later rounds use
+// the one that Workflow.Continue has stored in the claim.
 func (a *attempt) payload() jsontext.Value {
 	if a.lease != nil {
 		if continued := a.lease.Claim().Rounds.Payload; continued != "" {
@@ -24,8 +25,8 @@ func (a *attempt) payload() jsontext.Value {
 	return a.task.Payload
 }
 
-// endRound handles the workflow's call of Continue (claim/C28). If it returns the action journal.Continue, the next
-// round runs in this same attempt. The end of the current round is then stored with the next round's first claim write.
+// endRound handles a call of Workflow.Continue (claim/C28). If it decides to proceed, the next round runs in this same
+// attempt. The end of the current round then needs no write of its own: the next round's first claim write stores it.
 func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d

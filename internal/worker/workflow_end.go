@@ -26,7 +26,8 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	switch why := f.invalid(step); {
 	case why != "":
 		return f.stop("%s", why)
-	// The compensation is probably meant for the rejected step, but would be recorded as undoing an earlier step.
+	// A step was rejected after the newest applied step. The compensation is probably meant for the rejected step, but
+	// would be attached to the applied one.
 	case f.rejected != "":
 		return f.stop("compensation %q follows step %q, which was rejected: register a compensation directly after its step, and only if that returned no error", step.Name, f.rejected)
 	case f.applied == 0:
@@ -58,8 +59,9 @@ func (f *flow) complete(o handler.Outcome) journal.Decision {
 	return journal.Decision{Action: journal.Complete, Result: o.Result, Outcome: handler.Applied}
 }
 
-// fail runs the compensations of a workflow function that has returned an error, and then fails the task. The function
-// cannot return while a step is pending, so the outcome of every compensated step is known (claim/C19).
+// fail runs the compensations of a workflow function that has returned an error, and then fails the task. A
+// compensation may start only if the outcome of every earlier call is known (claim/C19). That holds here, because the
+// workflow function cannot return while a step is pending.
 func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 	failure := journal.Failure{Reason: message.WorkflowFailed, Description: err.Error()}
 	rejection, rejected := errors.AsType[*handler.Rejection](err)

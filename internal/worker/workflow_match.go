@@ -38,8 +38,8 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 	return e, recorded, proceed
 }
 
-// class maps the kinds of journal entry that can record the same workflow operation to one kind, for comparison. A
-// wait, for example, may be recorded as a signal or as a timeout.
+// class normalises an entry's kind, so that the entry can be compared with what the workflow function requests. For
+// example, a wait for a signal matches its entry whether the signal arrived or the wait timed out.
 func class(kind journal.Kind) journal.Kind {
 	switch kind {
 	case journal.KindRead:
@@ -72,9 +72,9 @@ func (f *flow) changed(format string, args ...any) journal.Decision {
 	return journal.Decision{Action: journal.Wait}
 }
 
-// awaitOtherCode leaves the task to a worker whose workflow function matches the journal (claim/C11). It fails the
-// task instead if no such worker has come in time, or if an operator has replayed the task and so expects a
-// result.
+// awaitOtherCode makes the task wait for a worker whose workflow function matches the journal (claim/C11). It fails the
+// task if no such worker has come in time. After a replay it fails the task at once, because the operator is waiting
+// for a result.
 func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
 	description := f.mismatch + ": run a worker with the previous code and stop the others"

@@ -7,13 +7,13 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// A KindPatch entry in the journal shows that Workflow.Patched once returned true, but not that the new branch ran.
-// A worker whose workflow code lacks that call of Patched may have continued the task on the old branch. Such a
-// worker, of any release, records nothing about the patch. So the workflow function takes whichever branches match
-// the recorded steps (worker/W10).
+// A KindPatch entry in the journal shows that Workflow.Patched once returned true. It does not prove that the new
+// branch ran. A worker whose workflow code lacks that call of Patched may have continued the task on the old branch.
+// Such a worker, of any release, records nothing about the patch. So the recorded steps decide: Patched returns the
+// values with which the workflow function matches those steps (worker/W10).
 
-// patched implements Workflow.Patched. It returns true, for the new branch, unless the task passed this point before
-// the call of Patched was added.
+// patched implements Workflow.Patched. It normally returns true, which selects the new branch. It returns false if the
+// task has already passed this point under older code, which did not call Patched here.
 func (f *flow) patched(name string) bool {
 	current := f.lease.Claim()
 	for _, e := range current.Workflow.Entries[f.at:] {
@@ -32,9 +32,10 @@ func (f *flow) patched(name string) bool {
 // true and false.
 const maxOpenPatches = 8
 
-// otherBranches is used when the workflow function does not match the journal. It yields sets of patch names for which
-// Patched should return false in the next try. First come all combinations of the newest maxOpenPatches patches that
-// returned true. Then comes each older patch, both alone and together with all newer ones.
+// otherBranches yields the alternatives to try when the workflow function does not match the journal. Each is a set of
+// names for which Patched returned true, and should return false when the function is run again. First come all
+// combinations of the newest maxOpenPatches names. Then comes each older name, both alone and together with all newer
+// ones.
 func (f *flow) otherBranches() iter.Seq[[]string] {
 	var taken []string // the newest first
 	for _, e := range slices.Backward(f.entries()) {

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// If a workflow runs a declared list of steps (pinned), a change to a finished step makes the task wait for the
-// previous handler (claim/C11). Any other workflow continues.
+// The definition of a finished step changes. If the workflow comes from a declared list of steps ("pinned" here), the
+// task must wait for a worker with the previous handler (claim/C11). Any other workflow continues.
 func TestWorkflow_PinnedStepMustNotChange(t *testing.T) {
 	for _, pinned := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, b *env) {

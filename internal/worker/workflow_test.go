@@ -344,7 +344,8 @@ func TestWorkflow_SignalsAreConsumedOnceAndInOrder(t *testing.T) {
 		f.last = timer
 		f.last.Delay -= time.Minute
 		f.retry("m")
-		f.expect("complete, signal: a") // the message for the second wait's timeout is dropped: that wait has ended
+		// That message was the second wait's timeout. A signal has already ended that wait, so the message is dropped.
+		f.expect("complete, signal: a")
 		time.Sleep(2 * time.Minute)
 		f.signal("x", "true") // too late for the third wait
 		f.last, f.last.Delay = second, 0

@@ -43,7 +43,8 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		if !over {
 			return handler.Reply{}, f.suspend(ctx, w, now)
 		}
-		// Write the claim before timing out: only a write reveals a signal that arrived since the last write (claim/C17).
+		// Before timing out, write the claim. If a signal has arrived since this worker's last write, the ETag is
+		// stale, so the worker reads the claim again and finds the signal (claim/C17).
 		if kind == journal.KindTimeout && !saved {
 			if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
 				return handler.Reply{}, retryWait(err)
@@ -61,7 +62,9 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		}
 		if f.append(w.Entry(kind, signal)); started {
 			f.waited = true
-			f.lease.Extend(now.Add(f.handler.DeadlineLength())) // restart the deadline, so that the wait uses up no retry time
+			// Restart the task's deadline, so that the wait does not shorten the time that later steps have for
+			// retries.
+			f.lease.Extend(now.Add(f.handler.DeadlineLength()))
 		}
 		return handler.Reply{TimedOut: kind == journal.KindTimeout, Signal: signal.Name}, proceed
 	}

@@ -8,8 +8,8 @@
 //	       ◀── request ─── Ask
 //	Leave ───────────────▶ runtime.Goexit
 //
-// Goexit is the one way out of a function that its code cannot swallow, as it could a
-// panic or an error. The package knows nothing about steps: package worker serves the requests.
+// Leave uses Goexit because the function cannot prevent it, whereas it could recover from a panic or ignore an error.
+// The package knows nothing about steps: package worker serves the requests.
 package workflow
 
 import (
@@ -96,8 +96,8 @@ func (r *Run) Resume(reply handler.Reply) Event {
 func (r *Run) Leave() { close(r.left) }
 
 func (r *Run) next() Event {
-	// After the timeout, wait one more second. If the whole process was suspended, the workflow function has had no
-	// chance to run.
+	// After the timeout, wait one more second. The timeout may have passed while the whole process was suspended, and
+	// the workflow function then needs a chance to run.
 	for _, limit := range []time.Duration{Patience, time.Second} {
 		select {
 		case e := <-r.broken:
@@ -115,8 +115,8 @@ func (r *Run) next() Event {
 }
 
 func (r *Run) send(e Event) bool {
-	// A step that a deferred function requested during a panic was skipped. If the workflow function has recovered,
-	// stop it, because it would wrongly assume that the step ran.
+	// During a panic, a step that a deferred function requests is skipped. If the workflow function has since recovered
+	// from the panic, stop it: it would wrongly assume that the step ran.
 	if r.skipped != "" && e.Kind != handler.AskStop {
 		e = stop(fmt.Sprintf("the workflow function panicked, and a deferred function requested %q: correct the panic, then replay the task", message.Clip(r.skipped, 64)))
 	}
@@ -162,7 +162,8 @@ func stop(description string) Event {
 	return Event{Request: handler.Request{Kind: handler.AskStop, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}}}
 }
 
-// PanicText describes the value of a panic. It quotes only an error or a string, because other values may be the payload.
+// PanicText describes the value of a panic. It quotes an error or a string. For any other value it gives only the type,
+// to avoid revealing the task's payload.
 func PanicText(p any) string {
 	switch p.(type) {
 	case error, string:

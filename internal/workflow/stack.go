@@ -18,9 +18,9 @@ func goroutineID() string {
 // traceHeader matches the start of "goroutine 7 [running]:".
 var traceHeader = regexp.MustCompile(`^goroutine \d+ `)
 
-// ownsCaller reports whether the caller is on the goroutine of r's workflow function. If goroutine ids are unavailable,
-// it reports only whether the caller is in any workflow function (inFunction). That is still false in a step or an
-// unrelated goroutine, but it mistakes another workflow's function for r's.
+// ownsCaller reports whether the caller is on the goroutine of r's workflow function. inFunction states whether the
+// caller is in any workflow function. If goroutine ids are unavailable, ownsCaller returns inFunction. That fallback is
+// right for a step or an unrelated goroutine, but it mistakes another workflow's function for r's.
 func (r *Run) ownsCaller(inFunction bool) bool {
 	if r.goroutine == "" {
 		return inFunction
@@ -29,8 +29,8 @@ func (r *Run) ownsCaller(inFunction bool) bool {
 }
 
 // inspectCallers examines the call stack. inFunction is true on the goroutine of any workflow function. unwinding is
-// true in a deferred function that runs because of a panic or runtime.Goexit. Only the stack's return addresses
-// distinguish that from an ordinary return.
+// true in a deferred function that runs because of a panic or runtime.Goexit, rather than an ordinary return. Only the
+// functions on the stack reveal that difference (see unwinders).
 func inspectCallers() (inFunction, unwinding bool) {
 	for name := range callers {
 		inFunction = inFunction || strings.HasSuffix(name, "/internal/workflow.(*Run).execute")
@@ -70,10 +70,13 @@ func callersOfDeferred(end func()) []string {
 	return <-names
 }
 
-// reportDeferred defers a function and calls end. The deferred function sends the function names on its call stack
-// to names. reportDeferred is not a closure, because inlining would give each copy of a closure another name.
+// reportDeferred defers a function and calls end. The deferred function sends the function names on its call stack to
+// the channel. The stacks of several calls are compared by name, so reportDeferred must not be a closure: each inlined
+// copy of a closure gets a different name.
 func reportDeferred(names chan<- []string, end func()) {
-	for range 1 { // prevents an inlined defer, so that the runtime makes the call on an ordinary return too
+	// The loop stops the compiler from inlining the defer. An ordinary return then goes through the runtime too, so the
+	// runtime functions that it uses are not mistaken for unwinders.
+	for range 1 {
 		defer func() {
 			_ = recover()
 			names <- slices.Collect(callers)

@@ -21,9 +21,11 @@ type condition struct {
 	alternatives []alternative
 }
 
-// alternative is one operand of a condition's "or". A gateway may have written an error response, so a test
-// of the body alone is trusted less than a test of the status. Each operand is judged separately. Otherwise the
-// status test in '.status == 409 or .body.error == null' would make the body test trusted too.
+// alternative is one operand of a condition's "or". '.status == 409 or .body.error == null' has two.
+//
+// An error response may come from a gateway instead of the API, so a test of the body alone is trusted less than a test
+// of the status. Trust is decided for each operand separately. Otherwise the status test in the example would make a
+// match of the body test trusted too.
 type alternative struct {
 	*jq.Expr
 	statuses jq.Compared
@@ -56,12 +58,12 @@ type match int
 
 const (
 	unmatched match = iota
-	unproven        // The YAML condition is true, but is ignored, because a gateway in front of the API may have written the response.
+	unproven        // true, but ignored: the response may come from a gateway instead of the API
 	proven
 )
 
-// test evaluates the condition, which may be nil. It also reports whether a match can be trusted, since a gateway
-// may have written the response instead of the API (see [response.requires]). The jq input must already include
+// test evaluates the condition. A nil condition never matches. A match is "unproven" if it cannot be trusted, because a
+// gateway may have written the response instead of the API (see [response.requires]). The jq input must already include
 // the response.
 func (c *condition) test(ctx context.Context, r *response, in input) (match, error) {
 	if c == nil {
@@ -87,7 +89,7 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 }
 
 // proves reports whether this operand of a condition's "or" matches the response in a way that can be trusted. The
-// match must depend on the required part of the response, such as its status.
+// argument "required" names what the operand must test to be trusted, such as the exact status or the body's content.
 func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
 	switch {
 	case !a.holdsWith(ctx, in, nil):
@@ -161,8 +163,11 @@ func replace(in, fields input) input {
 
 // holds reports whether the jq expression e is true for the input.
 func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
-	v, err := e.Eval(context.WithoutCancel(ctx), in) // Ignore cancellation: a timeout while Eval waits for other evaluations would lose a response that has arrived.
-	// jq treats 0, "", [] and {} as true. Reject them, or '.body.items | length' would find an effect in an empty list.
+	// Eval may have to wait for other evaluations. Ignore cancellation, or a timeout during that wait would discard a
+	// response that has already arrived.
+	v, err := e.Eval(context.WithoutCancel(ctx), in)
+	// jq treats 0, "", [] and {} as true. Reject these results. Otherwise a lookup with the condition '.body.items |
+	// length' would report the effect as found although the list is empty.
 	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
 		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
 	}

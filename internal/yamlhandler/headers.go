@@ -78,7 +78,8 @@ func (p *parser) checkHeaders(item *yaml.Node, d Request) {
 	}
 }
 
-// escapeHeader rejects what a header cannot carry: HTTP has no general escape.
+// escapeHeader returns the value unchanged, or an error if a header cannot carry it. HTTP has no general way to escape
+// characters in a header.
 func escapeHeader(_, value string) (string, error) {
 	if !httpguts.ValidHeaderFieldValue(value) {
 		return "", errors.New("the value contains a line break or control character: encode it with @uri or @base64")

@@ -49,8 +49,9 @@ func (p *parser) followsFromUnset(e lineError) bool {
 	return slices.Contains(p.unset, e.line) && strings.Contains(e.text, "http(s)://host/")
 }
 
-// suggestField returns a hint for an unknown-field error, if the field belongs at another
-// level, or differs from a known one only in case, separators or American spelling.
+// suggestField returns a hint for an unknown-field error, or "". If the field is valid elsewhere in the YAML file, the
+// hint says where to move it. If it is a synonym or another spelling of a known field, as "honored" is of "honoured",
+// the hint names that field.
 func suggestField(problem string) string {
 	var name string
 	if _, err := fmt.Sscanf(problem, "field %s not found", &name); err != nil {

@@ -62,8 +62,8 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 		if slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, d.Method) {
 			p.errorf(at(item, "request", "method"), "%s without a key may be sent twice by the HTTP client: declare another method", d.Method)
 		}
-		// Allow "form: uuid" although the API ignores keys: an expression can still send .key, for a lookup to search
-		// for.
+		// Allow "form: uuid" although the API does not deduplicate by key. The request can still include .key through
+		// an expression, so that a lookup can later find the effect by that key.
 		if e.Form == UUID {
 			d.Form = UUID
 		}

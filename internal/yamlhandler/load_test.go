@@ -96,7 +96,7 @@ func TestDigest_ChangesOnlyWithWhatIdentifiesTheRequest(t *testing.T) {
 		}
 		return loaded.Handlers[0].Steps[0].Digest
 	}
-	// Claims store the digest, so neither a refactoring nor a new gojq may change it.
+	// Claims store the digest, so this test pins its inputs: a refactoring or a gojq upgrade must not change them.
 	stored := message.PlanDigest("POST", "http://${V}/a/{{.id}}", `{ a: "${V}" }`, "", "false", "Idempotency-Key", "", "", "bare")
 	for edit, changes := range map[[2]string]bool{
 		{"1s", "9s, method: POST"}: false, {"1h", "2h, header: idempotency-key"}: false, {"{{.id}}", "{{ .id }}"}: false, {"{a: ", "{  a:"}: false,
@@ -144,7 +144,7 @@ func compareFields(t *testing.T, goType reflect.Type, s *jsonschema.Schema) {
 		for f := range goType.Fields() {
 			if name := f.Tag.Get("yaml"); s.Properties[name] != nil {
 				compareFields(t, f.Type, s.Properties[name])
-			} else if name != "" && name != ",inline" { // the inlined call's fields are checked under "steps"
+			} else if name != "" && name != ",inline" { // skip the inlined callEntry: its fields are checked under "steps"
 				t.Errorf("%s lacks %s", s.Location, name)
 			}
 		}

@@ -47,7 +47,7 @@ type oauth2Source struct {
 	config    *clientcredentials.Config
 	transport http.RoundTripper
 	cached    atomic.Pointer[cachedToken]
-	calls     *semaphore.Weighted // one unit for each non-idempotent call that awaits its response
+	calls     *semaphore.Weighted // counts non-idempotent calls awaiting a response; a refresh waits for them
 
 	refreshing chan struct{} // a lock that is held during a refresh; guards the fields below
 	failure    error
@@ -127,8 +127,9 @@ func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), 
 	return token, func() { limit.Stop(); release() }, nil
 }
 
-// lock acquires s.refreshing. startBy is the latest time to start refreshing the OAuth token: halfway to
-// ctx's deadline. A later refresh might time out, still reach the server afterwards, and revoke a newer token.
+// lock acquires s.refreshing. It returns startBy, the latest time to start a refresh: halfway to ctx's deadline. A
+// refresh that starts after that might time out, reach the server anyway, and revoke a token that was issued in the
+// meantime.
 func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) {
 	deadline, _ := ctx.Deadline()
 	startBy = deadline.Add(-time.Until(deadline) / 2)
@@ -187,8 +188,8 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 	if s.superseded = s.superseded || request.mayHaveIssued; err != nil {
 		return "", err
 	}
-	// An expires_in of 0 is ambiguous. A server that returns the same token until it expires reports 0 in its last
-	// second, while others mean "no limit". Ask again after a second to find out.
+	// An expires_in of 0 is ambiguous. A server that returns the same token until it expires reports 0 in the token's
+	// last second. For other servers, 0 means "no limit". Ask again after a second: another 0 means "no limit".
 	if request.expired && !s.noExpiry {
 		if s.noExpiry = true; message.Pause(ctx, time.Second) != nil {
 			return "", errTokenPending

@@ -68,7 +68,8 @@ func (a *issuer) steps(t *testing.T) (atMostOnce, repeatable handler.Step) {
 	return loaded.Handlers[0].Steps[0], loaded.Handlers[1].Steps[0]
 }
 
-// Invariant yamlhandler/D9: a non-idempotent call never starts with an OAuth2 token that this worker may have replaced.
+// Each refresh revokes the previous OAuth2 token. A non-idempotent call must never start with a token that this
+// worker's refresh may have revoked (yamlhandler/D9), so all such calls succeed.
 func TestOAuth2_RefreshRevokesNoTokenThatACallDependsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &issuer{travel: 700 * time.Millisecond}
@@ -115,8 +116,8 @@ func TestOAuth2_RefreshDoesNotStartAtTheEndOfItsTime(t *testing.T) {
 			group.Go(func() { expect(t, h.Call(t.Context(), task(`{}`)), "applied") })
 			time.Sleep(wait)
 		}
-		// This call has 10 s to get an OAuth token, and a refresh must start within the first half of that. The running
-		// calls block a refresh for another 9 s, so none starts.
+		// This call has 10 s to get an OAuth token, and may start a refresh only in the first 5 s. But a refresh must
+		// wait for the running call, which uses the old token for another 9 s. So no refresh starts.
 		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent")
 		if group.Wait(); api.requests != 1 {
 			t.Errorf("%d token requests, want 1", api.requests)

@@ -212,7 +212,7 @@ func TestReadHandlers_RejectsAFileThatIsNotAListOfHandlers(t *testing.T) {
 	}
 }
 
-// Errors are logged, and a misplaced value may be a secret.
+// An error must not quote an invalid value, because the value may be a secret and errors are logged.
 func TestReadHandlers_ErrorDoesNotQuoteASecret(t *testing.T) {
 	for name, text := range map[string]string{
 		"credentials in a URL": "- type: t\n  request: { url: \"http://user:${SECRET}@h/\" }\n  idempotency: { honoured: true }\n",

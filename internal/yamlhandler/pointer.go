@@ -38,7 +38,7 @@ func search(decoder *jsontext.Decoder, pointer string) string {
 	}
 	text := string(value)
 	if _, err := decoder.ReadToken(); err != nil {
-		return "" // the body may have been truncated in the middle of a number
+		return "" // without a next token, the value may be truncated, such as 12 for 123
 	}
 	return text
 }
@@ -76,8 +76,8 @@ func findInStream(r io.Reader, pointer string) string {
 	return search(s.decoder, pointer)
 }
 
-// shortener is a reader that limits a JSON decoder's memory. It truncates every string that is too long to be a
-// result's reference, and fails if the decoder has buffered too much of any other value.
+// shortener is a reader that limits a JSON decoder's memory. It truncates every string that is too long for a result
+// reference (message.MaxRef), and fails if the decoder has buffered too much of any other value.
 type shortener struct {
 	source  io.Reader
 	decoder *jsontext.Decoder

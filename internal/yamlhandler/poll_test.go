@@ -82,7 +82,8 @@ func TestLookup_Outcomes(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D7: on an error status, poll.failed counts only if it names that status or its range.
+// Invariant yamlhandler/D7: if a poll gets an HTTP error status, the condition poll.failed can fail the operation only
+// if it tests for that status or its range.
 func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) {
 	for failed, want := range map[string][]int{
 		`.body.error`:                          nil,

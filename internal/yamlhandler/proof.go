@@ -17,23 +17,23 @@ const (
 	operationFailed                // poll.failed
 )
 
-// proof is the part of an HTTP response that a jq condition in the YAML, such as poll.done, must test for its match to
-// be trusted, given that a gateway may have written the response instead of the API. Testing the exact status, as in
-// .status == 500, satisfies every proof except "impossible".
+// proof is the part of an HTTP response that a YAML condition, such as poll.done, must test to be trusted. A match
+// alone is not always enough, because the response may come from a gateway instead of the API. Testing the exact
+// status, as in .status == 500, satisfies every proof except "impossible".
 type proof int
 
 const (
 	anyMatch       proof = iota
-	bodyContent          // a field or value of the body; the status or a header also suffices
+	bodyContent          // the condition must test the body's content, the status or a header
 	statusOrHeader       // the condition must test the status, or a header that the response has
 	statusRange          // a range of error statuses, as in .status >= 400
 	statusNumber         // one exact status code, as in .status == 500
 	impossible
 )
 
-// requires returns which part of this response a YAML condition, such as response.success, must test before its match
-// is trusted to mean v (yamlhandler/D7). Users write conditions for the API's own responses. But a gateway in front
-// of the API also returns errors, in any format, both before and after the API has applied the call.
+// requires returns which part of this response a YAML condition, such as response.success, must test to be trusted
+// (yamlhandler/D7). v is the verdict that a match would give. Users write conditions for the API's own responses. But a
+// gateway in front of the API also returns errors, in any format, both before and after the API has applied the call.
 func (r *response) requires(v verdict) proof {
 	body := bytes.TrimSpace(r.Body)
 	empty := len(body) == 0 || string(body) == "null"
@@ -50,7 +50,7 @@ func (r *response) requires(v verdict) proof {
 		return r.requiresOfRead(empty)
 	case v == operationFailed && !r.readable():
 		return r.requiresOfPollError()
-	// A gateway may send such a response after the call was applied.
+	// A gateway may send a 408, a 5xx, or an empty 2xx or 3xx, even though the API has applied the call.
 	case r.Status == http.StatusRequestTimeout, r.Status >= 500, r.Status < 400 && empty:
 		return statusOrHeader
 	case fromGateway(r.Status) && !r.structured(): // a gateway's page, not the JSON that the condition expects
@@ -71,9 +71,9 @@ func (r *response) requiresOfRead(empty bool) proof {
 	return anyMatch
 }
 
-// requiresOfPollError returns how specific the YAML condition poll.failed must be for the error response r to
-// prove that the polled operation failed. An error that concerns only the poll request itself must never count as
-// "not applied" (worker/W4).
+// requiresOfPollError returns how specific the YAML condition poll.failed must be for the error response r to prove
+// that the polled operation failed. A failed operation counts as "not applied", so a failure of the poll request itself
+// must never be mistaken for one (worker/W4).
 func (r *response) requiresOfPollError() proof {
 	switch {
 	case r.Status < 400, r.isHTML(), slices.Contains(pollErrors, r.Status):

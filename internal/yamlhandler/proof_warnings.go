@@ -26,9 +26,9 @@ func (p *parser) checkGatewayResponses(line int, c *condition) {
 	}
 }
 
-// believedError returns an HTTP status with which a gateway's error response would match the condition and be
-// mistaken for the downstream's own result, or 0. It ignores statuses that the condition names explicitly, except
-// 504, which only a gateway sends.
+// believedError tests the condition against typical error responses of a gateway. It returns the status of the first
+// response that would be mistaken for the downstream's own result, or 0. It skips a status that the condition names
+// explicitly, except 504, which only a gateway sends.
 func (c *condition) believedError() int {
 	statuses, bodies := []int{504, 502, 503, 500, 408}, []string{``, `<html></html>`, usualGatewayError}
 	switch c.verdict {
@@ -63,7 +63,8 @@ func (c *condition) believes(status int, body string) bool {
 	return m == proven
 }
 
-// checkPollErrors warns if poll.failed tests for a status that never counts as a failed operation.
+// checkPollErrors warns if poll.failed tests for an HTTP status, such as 429, that counts as an error of the poll
+// request itself. The condition is never evaluated for such a response.
 func (p *parser) checkPollErrors(line int, failed *condition) {
 	if failed == nil {
 		return
@@ -82,5 +83,5 @@ func (p *parser) checkPollErrors(line int, failed *condition) {
 	}
 }
 
-// readsStatus reports whether e specifically reads .status. It is false for an expression that may read the whole input.
+// readsStatus reports whether e reads .status by name. It is false if e may read the whole input, as "." does.
 func readsStatus(e *jq.Expr) bool { return e.MayRead("status") && !e.MayRead("") }

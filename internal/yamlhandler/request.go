@@ -82,7 +82,7 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 	if err != nil || size <= len(x.Payload)+unreserved || x.buffers.tryRequest(size) {
 		return r, err
 	}
-	// Drop the body while waiting for memory, so that it can be collected, and build it again afterwards.
+	// Wait for memory, then build the request again. r is not reused, so its body can be garbage collected meanwhile.
 	if err := x.buffers.awaitRequest(ctx, size); err != nil {
 		return outgoing{}, err
 	}
@@ -190,7 +190,7 @@ func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
 	}
 	step := "step " + d.Step + ": "
 	if d.when != nil {
-		step = "" // for a step with a "when" expression, the check that wraps these adds the step's name to errors
+		step = "" // Declared.payloadChecks already adds this step's name to the errors
 	}
 	add(step+"url", d.url, escapeURL)
 	for _, h := range d.headers {

@@ -17,8 +17,8 @@ import (
 // Limits of a response body, after decompression.
 const (
 	maxStored    = 64 << 10 // the largest body that is stored as the result's value
-	maxEvaluated = 4 << 20  // the largest body that expressions can read
-	maxDigested  = 8 << 20  // how much is read to hash the body, once the result is found
+	maxEvaluated = 4 << 20  // the largest body that the handler's jq expressions can read
+	maxDigested  = 8 << 20  // how many more bytes are read to hash a large body, after the search (see maxSearched)
 	maxSearched  = 64 << 20 // how many bytes of a body are searched for the value that the step's "result" field selects
 )
 
@@ -29,8 +29,10 @@ type response struct {
 	found  string // the part of the body that the JSON pointer in the step's "result" field selects
 	digest string // the hash of a body that is too large to retain
 
-	description string     // text for errors that names the request and the response's status
-	unproven    *condition // the last condition that matched, but was ignored because a gateway may have responded
+	description string // text for errors that names the request and the response's status
+	// unproven is the last YAML condition, such as response.rejected, that matched but was ignored, because a gateway
+	// in front of the API may have written the response.
+	unproven *condition
 }
 
 // bodyTooLarge is the error for a body that exceeds a size limit. Its value is that limit, in bytes.
@@ -40,8 +42,8 @@ func (limit bodyTooLarge) Error() string {
 	return fmt.Sprintf("the body is larger than %d bytes", int(limit))
 }
 
-// readResponse decodes a body, and searches it for the value at a JSON pointer. The parameter evaluated means that jq
-// expressions will read the body: it is then retained up to maxEvaluated, and memory is reserved for that.
+// readResponse decodes a body, and searches it for the value at a JSON pointer. Set the parameter "evaluated" if jq
+// expressions will read the body. readResponse then retains up to maxEvaluated bytes, and reserves memory for them.
 func readResponse(raw *http.Response, pointer string, buffers *reservation, evaluated bool) *response {
 	limit, reserve := maxStored, (func(io.Reader) io.Reader)(nil)
 	if evaluated {

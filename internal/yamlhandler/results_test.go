@@ -108,7 +108,8 @@ func TestResult_ChangedStepNeverReadsAVariablesName(t *testing.T) {
 		}
 	}
 
-	// With the change that the error advises, the step runs, even if its payload contains the variable's name as text.
+	// As the error above advises, build the URL from ${WEBHOOK_API} instead of reading it from the result of step "a".
+	// The step then runs, even if its payload contains the text "${WEBHOOK_API}".
 	h, sent := twoSteps(t, `url: "https://b.example", json: '["${WEBHOOK_API}/\(.steps.a.value.id)", .payload.text?]'`)
 	callStep(t, h, "b", `{}`, a)
 	callStep(t, h, "b", `{"text":"${WEBHOOK_API}"}`, a)

@@ -60,8 +60,9 @@ func (r *response) first(ctx context.Context, in input, conditions ...*condition
 }
 
 // translate changes the status to 429 or 401 if response.throttled or response.unauthorized matches, and applies
-// response.retryAfter. The response is then handled like a real one with that status. translate returns the condition
-// that matched, or one that could not be evaluated on a 2xx. On any other status, evaluation errors are ignored.
+// response.retryAfter. The response is then handled like a real one with that status.
+// translate returns the condition that matched. If none did, and one could not be evaluated on a 2xx response, it
+// returns that condition and its error. On any other status, evaluation errors are ignored.
 func (s rules) translate(ctx context.Context, r *response, in input) (c *condition, err error) {
 	for i, declared := range []*condition{s.throttled, s.unauthorized} {
 		matched, failure := r.first(ctx, in, declared)

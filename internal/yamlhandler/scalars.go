@@ -38,7 +38,7 @@ var days = regexp.MustCompile(`^\d+(\.\d+)?d`)
 
 func (d *duration) UnmarshalYAML(n *yaml.Node) error {
 	text := days.ReplaceAllStringFunc(strings.TrimSpace(n.Value), func(text string) string {
-		count, _ := strconv.ParseFloat(strings.TrimSuffix(text, "d"), 64) // the pattern matched a number
+		count, _ := strconv.ParseFloat(strings.TrimSuffix(text, "d"), 64) // the pattern days matches only valid numbers
 		return strconv.FormatFloat(24*count, 'f', -1, 64) + "h"
 	})
 	// Accept ISO 8601, except months and years: they have no fixed length, and P1M is often a mistyped PT1M.

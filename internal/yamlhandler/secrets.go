@@ -22,10 +22,10 @@ type secrets struct {
 	hosts     []hostAlias
 	address   string // the call's URL, as diagnostics show it
 
-	pathInHostVariable bool // the variable with the call's host also has a path
+	pathInHostVariable bool // the ${NAME} that supplies the URL's host includes a path, as in https://host/v1
 
 	credentialVariables []string // the ${NAME} of each variable that is named like a credential
-	readers             []reader // report which parts of this step's result the later steps read
+	readers             []reader // functions that report whether a later step reads a given part of this step's result
 }
 
 func (p *parser) hideVariables(source string) {

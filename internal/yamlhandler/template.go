@@ -14,7 +14,7 @@ import (
 
 // template is text with embedded {{ expressions }}.
 type template struct {
-	source   string   // as written, with standard spacing in expressions
+	source   string   // the text as written in the file, with the whitespace in its expressions normalised
 	literals []string // one before each expression, and one at the end
 	exprs    []*jq.Expr
 }
@@ -42,8 +42,9 @@ func (p *parser) template(s scalar, inputs jq.Inputs) *template {
 	}
 }
 
-// expressionEnd returns the index of the first }} that ends a valid expression,
-// which may itself contain }}. If there is none, it returns the first }}, or -1.
+// expressionEnd returns the index of the }} that closes an expression. An expression such as {a: {b: 1}} contains }}
+// itself, so it chooses the first }} that follows valid jq. Failing that, it chooses the first }}, or returns -1 if
+// there is none.
 func (p *parser) expressionEnd(text string) int {
 	for i, tries := 0, 0; i < len(text) && tries < 16; i++ {
 		if strings.HasPrefix(text[i:], "}}") {
@@ -102,7 +103,7 @@ func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile 
 		blanked := variable.ReplaceAllStringFunc(source, func(name string) string { return strings.Repeat("x", len(name)) })
 		_, asWritten := compile(blanked)
 		p.errorf(line, "%v, in: %s", cmp.Or(asWritten, err), source)
-	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+	case err != nil && variable.MatchString(source): // omit err, which could quote a secret from a ${NAME} variable
 		p.errorf(line, `invalid jq expression: %s (a variable that holds text needs quotes: "${NAME}")`, source)
 	case err != nil:
 		p.errorf(line, "%v, in: %s", err, source)
@@ -117,7 +118,7 @@ func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile 
 
 func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Expr) {
 	switch err := inputs.Check(e); {
-	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+	case err != nil && variable.MatchString(source): // omit err, which could quote a secret from a ${NAME} variable
 		p.errorf(line, "%s: the input has only the fields %s", source, inputs)
 	case err != nil:
 		p.errorf(line, "%s: %v", source, err)

@@ -77,8 +77,8 @@ func (d Declared) describe(step *handler.Step, i int) {
 	for _, l := range later {
 		step.Later = append(step.Later, l.Step)
 	}
-	// If a later step's "when" reads this step's value and the value cannot be stored, the task must stop.
-	// The condition would otherwise see null.
+	// NeedsValue stops the task if this step's value cannot be stored. Set it if a later step's "when" reads the value,
+	// because that condition would otherwise see null.
 	step.NeedsValue = slices.ContainsFunc(later, func(l Request) bool { return l.when != nil && l.when.Reads("steps", r.Step, "value") })
 	if r.when != nil && !r.when.MayRead("steps") {
 		step.Skips = func(c handler.Call) bool {

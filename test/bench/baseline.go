@@ -46,8 +46,9 @@ func (b *bench) measureTelemetry(ctx context.Context) (err error) {
 	return b.compareSaturated(ctx, collector, b.tasks, silent, traced)
 }
 
-// measureSlots compares a worker built with this library against sdkloop, a plain Azure SDK receive loop, under
-// network latency. At the usual concurrency the latency limits the throughput, and at eight times that the CPUs do.
+// measureSlots compares a worker built with this library against sdkloop, a plain Azure SDK receive loop, under network
+// latency. It measures twice: with the usual number of slots, where latency limits the throughput, and with eight times
+// as many, where CPU time limits it.
 func (b *bench) measureSlots(ctx context.Context) error {
 	if err := b.compareRemote(ctx, slots, b.tasks/2); err != nil {
 		return err

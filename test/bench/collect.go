@@ -45,9 +45,9 @@ func collected(ctx context.Context, collector *measure.Server) error {
 	return nil
 }
 
-// exporting returns the environment variables, as infra/ sets them, that send one trace in ten and all metrics to
-// the collector. The caller chooses the log exporter and the interval for exporting metrics, because the default
-// interval of one minute is longer than a benchmark round.
+// exporting returns the environment variables, as infra/ sets them, that send one trace in ten and all metrics to the
+// collector. "logs" names the log exporter. "metrics" replaces the default export interval of one minute, which is
+// longer than a benchmark round.
 func exporting(collector *measure.Server, logs string, metrics time.Duration) []string {
 	return []string{
 		"OTEL_EXPORTER_OTLP_ENDPOINT=http://" + collector.Control,

@@ -127,7 +127,8 @@ func (b *bench) failAll(ctx context.Context, s *site, flags ...string) (err erro
 	}), w.Stop())
 }
 
-// awaitFailed waits until none of the last 100 of n dead letters belongs to an execution that is still RUNNING.
+// awaitFailed waits until the orchestrator has recorded the failures of n dead letters. It checks only the last 100,
+// whose executions must no longer be RUNNING.
 func (o *office) awaitFailed(ctx context.Context, n int) error {
 	return poll(ctx, func() (bool, error) {
 		page, err := o.ask(ctx, http.MethodGet, fmt.Sprintf("/v1/dead-letters?limit=100&from=%d", max(n-99, 0)), "", http.StatusOK)

@@ -121,7 +121,7 @@ func (c *crew) expectMatch(ctx context.Context, match string, nth int, name stri
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
 		return nil, err
 	}
-	// The timeout is long, because the workers may be paused for most of the time.
+	// Wait up to ten minutes, because a benchmark may keep these workers paused while it measures others.
 	return func(ctx context.Context) error {
 		if _, err := c.site.server.Ask(ctx, http.MethodGet, "/control/rules/"+name+"?for=reached&wait=10m", ""); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)

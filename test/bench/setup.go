@@ -17,7 +17,7 @@ const (
 	warmUp = 500 // the maximum number of warm-up tasks, which open connections and fill pools
 
 	fewer      = 4         // benchmarks with slow tasks divide -tasks by this
-	leastTasks = 2 * fewer // the smallest -tasks that leaves every benchmark a task
+	leastTasks = 2 * fewer // the minimum of -tasks; with less, some benchmark would run no task
 
 	cpuPerTask = "CPU ms per task"
 )
@@ -35,7 +35,7 @@ type setup struct {
 	plain      bool   // the messages are plain JSON, without the orchestrator's envelope
 	bare       bool   // the worker is started without YAML handlers and without -id
 	remote     bool   // the worker connects through proxies that add network latency
-	taskType   string // if empty, the constant taskType
+	taskType   string // the type of the tasks; defaults to the package's constant of the same name
 }
 
 // compareSaturated compares CPU-bound workers. The setups alternate in short time slices, because the noise
@@ -109,8 +109,8 @@ func (s setup) row(b *bench, what, unit string) *measure.Row {
 	return b.table.Row(s.name+": "+what, unit, measure.Goal{}, than)
 }
 
-// share adds a result row with this setup's throughput in each round, as a percentage of that of its baseline, s.than.
-// The table's own ratio column has only two decimals, which is too coarse.
+// share adds a result row with this setup's throughput in each round, where 100% is the setup named by s.than. The
+// table's own ratio column has only two decimals, which is too coarse.
 func (s setup) share(b *bench) {
 	row := b.table.Row(s.name+", share of "+s.than, "%", s.goal, "")
 	for turn := range b.Repeat {
@@ -156,7 +156,8 @@ func (s setup) start(ctx context.Context, b *bench, env []string, first int, fla
 	return c, nil
 }
 
-// job pauses the only worker and fills its queue with tasks, so that the measurement can run it in time slices.
+// job pauses the crew's only worker and fills its queue with tasks. The caller runs the returned job in short time
+// slices, alternating with the jobs that it is compared with.
 func (c *crew) job(ctx context.Context, tasks int) (measure.Job, error) {
 	w := c.workers[0]
 	if err := w.Pause(); err != nil {

@@ -175,7 +175,8 @@ func (b *bench) compareSleeping(ctx context.Context, library setup) (err error) 
 		}
 		defer func() { err = errors.Join(err, crews[i].close(ctx)) }()
 	}
-	// Check that the workflows really sleep. A completed message does not prove it, since a retry completes one too.
+	// Check in a claim that the workflows really sleep. That their messages were completed does not prove it: a worker
+	// also completes a message when it schedules a retry.
 	if last, err := crews[1].site.readClaim(ctx, taskID(tasks-1)); err != nil || !bytes.Contains(last, []byte(`"kind":"sleep"`)) {
 		return errors.Join(fmt.Errorf("the last workflow does not sleep: %s", last), err)
 	}

@@ -9,7 +9,8 @@ import (
 	"oneeffect"
 )
 
-// The library worker's task types for the benchmark "workflow". Every step is an idempotent call.
+// The task types of the benchmark "workflow", whose worker is built with the Go library. Every step is an idempotent
+// call.
 const (
 	fixedType    = "steps.fixed"     // the steps in comparedSteps, as a fixed list (AddStep)
 	workflowType = "steps.workflow"  // the same steps in a workflow

@@ -145,7 +145,8 @@ func (s *system) signedIn() {
 func (s *system) expiry(i *issuer, page string) {
 	b := open(s.t, page+"/")
 	b.signIn(i, "brief")
-	b.until(`document.querySelector("form.who") || document.querySelector("#user")?.value === ""`) // the token may have expired already
+	// Wait for the dashboard, or for a new sign-in form if the five-second token has already expired.
+	b.until(`document.querySelector("form.who") || document.querySelector("#user")?.value === ""`)
 	if i.grants("brief") != 1 {
 		s.t.Errorf("%d tokens were given, want 1", i.grants("brief"))
 	}

@@ -109,7 +109,7 @@ func (t *test) runProcess(ctx context.Context, count int, timeout time.Duration)
 	out, err := t.command(deadline, "-test.v=test2json", "-test.run=^"+t.name+"$", "-test.count="+strconv.Itoa(count), "-test.timeout="+timeout.String()).CombinedOutput()
 	elapsed := time.Since(start)
 	if ctx.Err() != nil {
-		return // the interrupt may have caused a failure
+		return // discard the results, because the cancellation may have made the test fail
 	}
 	runs, failures := t.runs, t.failures
 	t.record(string(out))

@@ -81,7 +81,8 @@ func (c *child) watch(stdout io.Reader, ready chan struct{}) {
 			}
 		}
 	}
-	_, _ = io.Copy(io.Discard, stdout) // the scanner stops early at a line that is too long
+	// The scanner stops early at a line that is too long. Read the rest, so that the child cannot block on a full pipe.
+	_, _ = io.Copy(io.Discard, stdout)
 	c.err = c.cmd.Wait()
 	if c.err == nil {
 		c.err = errors.New("exit status 0")

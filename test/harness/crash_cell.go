@@ -17,9 +17,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The crash matrix shortens the message lock from five minutes to twenty seconds, and other durations to match.
-// That still leaves room for a busy machine, and the services validate the settings when they start. A process
-// that will be frozen has a concurrency of one, so that it holds no other message meanwhile.
+// The crash matrix shortens the message lock from five minutes to twenty seconds, and other durations to match. These
+// times are still long enough on a busy machine, and the services validate the settings when they start. A process that
+// will be frozen has a concurrency of one, so that it holds no other message meanwhile.
 var (
 	//go:embed crash/handlers.yaml
 	crashHandlers []byte
@@ -216,7 +216,7 @@ func (s *stage) leave() {
 	if s.gateway != nil {
 		s.gateway.Close()
 	}
-	_ = s.answered() // stage.finish has already checked the error, if it matters
+	_ = s.answered() // only wait; checking the request's error is the job of stage.finish
 }
 
 // armFirst adds the rules for any faults that must occur before the crash point.
@@ -330,19 +330,19 @@ func (s *stage) over(seen []event) bool {
 	if s.cell.point.standalone {
 		return over(seen, settledOf(message.Tasks, s.id), 1)
 	}
-	return over(seen, endsExecution(s.id), s.cell.want.Runs) // one final transition per run
+	return over(seen, endsExecution(s.id), s.cell.want.Runs) // the execution must finish once for each expected run
 }
 
 // finish waits until every message is settled, and then stops the services. Any write that they still had to
 // make has happened once they have exited.
 func (s *stage) finish(ctx context.Context) error {
-	if err := s.events.rest(ctx); err != nil { // do not judge by a stale list of events
+	if err := s.events.rest(ctx); err != nil { // fetch the newest events before s.over examines them
 		return err
 	}
 	if err := s.events.until(ctx, s.over); err != nil {
 		return fmt.Errorf("%w; not settled: %s", err, strings.Join(unsettled(s.events.seen), ", "))
 	}
-	for _, c := range slices.Backward(s.children[1:]) { // the emulators keep running for the final checks
+	for _, c := range slices.Backward(s.children[1:]) { // skip children[0], the emulators: the final checks need them
 		if err := s.end(ctx, c); err != nil {
 			return err
 		}

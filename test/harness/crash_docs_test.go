@@ -89,7 +89,7 @@ func allowed(t *testing.T, column string) map[mode][]outcome {
 	return of
 }
 
-// never lists the rows of the crash matrix that need no SIGKILL test case, because they test another signal.
+// never lists the rows of the crash matrix that need no SIGKILL test case. They pause the process or send it SIGTERM.
 var never = []string{"paused past the lease around the call, then resumed", "renewal in flight at SIGTERM"}
 
 // The crash matrix has exactly the rows of the table in doc.go, and each test case expects an outcome that its row

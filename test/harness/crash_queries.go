@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// accepts matches the write that saves an operation which the downstream has accepted with 202. stage.arm adds the
-// operation's URL to the match.
+// accepts matches the claim write that follows the downstream's 202 Accepted, and saves the URL to poll. stage.arm adds
+// that URL to the match.
 var accepts = match{Service: "cosmos", Operation: "replace", Entity: "claims"}
 
 // queryRows are the crash points of handlers that declare poll or lookup.

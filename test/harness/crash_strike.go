@@ -44,9 +44,9 @@ func (s *stage) letGo(ctx context.Context, action string) error {
 	return nil
 }
 
-// release unblocks the operation that a fault rule has intercepted. It then waits until the event log shows the
-// operation's result. The process that sent the operation may be dead or paused, and so cannot report it. release
-// does not wait if the operation is dropped or was already applied.
+// release unblocks the operation that a fault rule has intercepted, and waits for its result. It reads the result from
+// the event log, because the process that sent the operation may be dead or paused. It does not wait if the operation
+// is dropped or was already applied.
 func (s *stage) release(ctx context.Context, name, service, action string, applied bool) error {
 	if err := s.events.release(ctx, name, action); err != nil || action == "drop" || applied {
 		return err
@@ -103,13 +103,13 @@ func (s *stage) takenOver(ctx context.Context) error {
 	case p.program == "projector":
 		last = settledOf(stockEvents, reservationMessage)
 	case p.program == "worker":
-		// The lease may outlast the lock. The successor then settles the message after scheduling a retry, so
-		// wait for the task queue to be empty as well.
+		// The message may be redelivered before the old lease has expired. The successor then schedules a retry and
+		// settles the message without finishing the task. So also wait for the task queue to be empty.
 		last = settledOf(message.Tasks, s.id)
 		left = func(seen []event) bool {
 			return slices.ContainsFunc(unsettled(seen), func(m string) bool { return strings.Contains(m, " in "+message.Tasks+",") })
 		}
-	// The task was already sent, so wait for its completion event and not for the outbox relay.
+	// At these crash points, the orchestrator has already sent the task. Wait until its completion event is settled.
 	case p.at.Entity == subscription || p.at.Operation == "patch" || p.at.Operation == "send" && p.after:
 		last = settledOf(subscription, s.id+"/completed")
 	default: // wait until the outbox relay has sent the message and deleted its entry

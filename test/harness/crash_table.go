@@ -82,7 +82,7 @@ func all(o outcome, of ...mode) ends {
 // crossing is a crash point with its expected outcomes, for an idempotent (keyed) and a non-idempotent (keyless)
 // handler. It belongs to one row of the crash matrix in doc.go.
 type crossing struct {
-	row            string // the row's title; see cellSpelling in crash_docs_test.go
+	row            string // the row's title in doc.go, as translated by cellSpelling in crash_docs_test.go
 	how            string // distinguishes several ways to reach the same row
 	point          point
 	keyed, keyless ends

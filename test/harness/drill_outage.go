@@ -18,15 +18,15 @@ const (
 	outageLength = 15 * time.Second // the outage ends between the circuit breaker's second and third trial call
 	outageRate   = 5                // tasks per second
 
-	// outageHandlers declares only one task type. With a second, healthy type, workers would keep receiving and
-	// reschedule the backlog, and the autoscaler does not see scheduled messages.
+	// outageHandlers declares only one task type. With a second, healthy type, workers would keep receiving, and would
+	// turn the backlog into scheduled messages. The autoscaler does not count those, so it would add no workers.
 	outageHandlers = `- type: letter.print
   request: { url: "${PRINT_URL}/letters", timeout: 3s }
   idempotency: { honoured: false }
 `
 
-	// The documented intervals of a worker's polls and trial calls. They are not imported, so that a change to the
-	// worker cannot loosen the check.
+	// The documented intervals at which a worker reads the stored outages and makes trial calls. They are copies of the
+	// worker's constants on purpose, so that a change to those constants cannot loosen the check.
 	outagePoll                         = 4 * time.Second
 	minTrialInterval, maxTrialInterval = 5 * time.Second, 5 * time.Minute
 )
@@ -85,7 +85,7 @@ func (d *drilling) scaleDuringOutage(ctx context.Context) (time.Time, error) {
 			if err := message.Pause(running, time.Duration(i)*time.Second/outageRate); err != nil {
 				return err
 			}
-			// Choose a task number for which crew.submit creates a non-idempotent task.
+			// crew.submit creates a non-idempotent task if the task's number is a multiple of the constant keyless.
 			return d.submit(running, (i+1)*keyless)
 		})
 	}
@@ -113,17 +113,18 @@ type outageCount struct {
 	deadLetters int
 	earlyCalls  int // calls whose worker could not yet be expected to know of the outage
 	intervals   int // how many trial intervals of the circuit breaker started during the outage; each allows one call
-	added       int // workers that started during the outage; if shared is set, only those that started after it was stored
+	added       int // workers that started during the outage, except any that started before it was stored in Cosmos DB
 }
 
-// countOutage counts what happened during an outage, which lasted from the first call until the given time. A call
-// is "early" if its worker could not yet know of the outage. A running worker has one poll interval to read the
-// outage from Cosmos DB, and a worker that starts later must read it before any call. If no worker stored the
-// outage, it counts as stored at the first call.
+// countOutage counts what happened during an outage, which lasted from the first call until the given time. A call is
+// "early" if its worker could not yet know of the outage. Once the outage is stored in Cosmos DB, a running worker has
+// one poll interval to read it. A worker that starts later must read it before any call. If no worker stored the
+// outage, these times count from the first call instead.
 func countOutage(events []event, restored time.Time) outageCount {
 	var c outageCount
 	var since time.Time
-	started := map[string]time.Time{} // started has the time of each worker's first request for "~paused", the Cosmos DB item that lists outages.
+	// A worker counts as started at its first request for "~paused", the Cosmos DB item that lists outages.
+	started := map[string]time.Time{}
 	for _, e := range events {
 		switch {
 		case e.Kind == "dead-lettered" && e.Entity == message.Tasks:

@@ -41,8 +41,9 @@ func TestScaler_DecidesLikeKEDA(t *testing.T) {
 	}
 }
 
-// The drill's autoscaler cooldown must cover an attempt plus a message lock, and also the grace period
-// (constraints/H24). It is checked here because the services, which validate the other settings, do not know it.
+// The drill's autoscaler cooldown must be at least as long as one attempt plus the lock duration, and at least as long
+// as the grace period (constraints/H24). The services validate the other settings, but they do not know the cooldown,
+// so this test checks it.
 func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) {
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
 		s := constraints.Defaults()

@@ -103,8 +103,8 @@ func withoutVersionRule(t *testing.T, good string) (bin string) {
 	bin = buildBroken(t, "./cmd/taskctl", map[string][2]string{
 		"receipt/receipt.go": {"e.Version <= current.Version", "false"},
 	})
-	// Use hard links. "local" runs the binaries next to os.Executable, which would resolve a symbolic link to the
-	// directory without the bug.
+	// Use hard links. The command "local" runs the binaries in its own directory. It would follow a symbolic link back
+	// to the original directory, whose taskctl has no bug.
 	for _, program := range []string{"emulator", "local"} {
 		if err := os.Link(filepath.Join(good, program), filepath.Join(bin, program)); err != nil {
 			t.Fatal(err)

@@ -43,7 +43,7 @@ func recipeExecution(f recipeFault) string { return (string(f) + "-" + strings.R
 // one, and counts effects.
 type standIn struct {
 	api     recipeAPI
-	holding chan struct{} // signals that a response is withheld until the worker is killed
+	holding chan struct{} // tells the test to kill the worker, while the fake API withholds a response
 
 	mu         sync.Mutex
 	fault      recipeFault
@@ -112,7 +112,7 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text) // the worker notices a failed write
+	_, _ = io.WriteString(w, text) // no need to check: if this fails, the worker sees a broken response
 }
 
 func (r standInRequest) equal(what, got, want string) {

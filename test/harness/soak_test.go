@@ -41,11 +41,12 @@ func TestSoak_CountsOneEffectPerTask(t *testing.T) {
 	}
 }
 
-// The soak uses the faulty worker of TestCrash_DetectsFaultyWorker.
+// The soak must fail for a worker with deliberate bugs that double effects, as in TestCrash_DetectsFaultyWorker.
 func TestSoak_DetectsDoubledEffects(t *testing.T) {
 	t.Parallel()
 	bin := brokenWorker(t, programs(t))
-	// With this seed, several of the first calls lose their response, regardless of when workers are killed.
+	// With seed 5, several of the first calls lose their response. That triggers the bugs, regardless of when workers
+	// are killed.
 	out, counts, err := shortSoak(t, bin, 5)
 	if err == nil || counts[4] == "0" {
 		t.Errorf("%v, printed %s", err, out)
@@ -55,7 +56,7 @@ func TestSoak_DetectsDoubledEffects(t *testing.T) {
 func TestSoak_InterruptLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	bin, dir := programsOnly(t), t.TempDir()
-	// Without /proc this call skips the test, so make it before any process starts.
+	// running() skips the test if there is no /proc. Call it now, so that a skip happens before any process starts.
 	if left := running(t, dir); len(left) > 0 {
 		t.Fatalf("before anything runs: %q", left)
 	}

@@ -102,7 +102,8 @@ func (r *receiver) wantOneTrace(t *testing.T) {
 			suppressed++
 		}
 	}
-	if suppressed < 2 { // one link from the original completion, and one from the duplicate in another trace
+	// The original completion event and its duplicate, which has another trace, must both link to the task's trace.
+	if suppressed < 2 {
 		t.Errorf("%d deliveries of completions link to the trace of the request, want 2", suppressed)
 	}
 	for process, spans := range r.spans {

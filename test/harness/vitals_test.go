@@ -20,7 +20,7 @@ func TestVitals_RejectsTooFewSamples(t *testing.T) {
 	}
 }
 
-// looks returns one noisy sample per second, in which the number of goroutines grows by the given amount per minute.
+// looks returns one sample per second, with random noise. The number of goroutines grows by "rise" per minute.
 func looks(minutes, rise float64) []vital {
 	chance := rand.New(rand.NewPCG(1, 1))
 	var seen []vital

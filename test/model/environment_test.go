@@ -5,8 +5,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// publish sends the event for the claim that the worker wrote or read. The event depends only on that claim, so
-// the model does not distinguish one publication from two.
+// publish sends the event for the claim that the worker wrote or read. The same claim always gives the same event, so
+// the model records only that the event was published, not how often.
 func (m *model) publish(s state, w int) {
 	t := s
 	t.event(m.records.list[s.slot[w].view])
@@ -17,7 +17,7 @@ func (m *model) publish(s state, w int) {
 	m.fault(s, "cannot publish:", w, func(t *state) { t.slot[w].phase, t.slot[w].op, t.slot[w].view = scheduling, noOp, 0 })
 }
 
-// event publishes the claim's result as an event, which the orchestrator has yet to receive.
+// event records that the event for the finished claim r is on its way to the orchestrator.
 func (s *state) event(r record) {
 	switch {
 	case r.status == claim.StatusCompleted && s.doneEvent != 0 && s.doneEvent != r.fence,
@@ -126,8 +126,8 @@ func (m *model) elapse(s state) {
 	}
 }
 
-// trusted reports whether owner still trusts its lease. An owner stops doing so before the lease expires
-// (claim/C5).
+// trusted reports whether owner still considers its lease valid. An owner gives its lease up shortly before the lease
+// expires (claim/C5).
 func (m *model) trusted(s *state, owner name) bool {
 	return (owner == worker1 || owner == worker2) && s.slot[owner-1].trust
 }

@@ -26,8 +26,8 @@ func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
 		t.Error(err)
 	}
 	alone.sendSignals(formerSignals[:1])
-	// To shorten the search, let the second task copy the repeated signal into its claim now. The workers then compete
-	// only to consume it.
+	// To leave fewer interleavings to explore, let the second task copy the repeated signal into its claim now. The
+	// workers then compete only to consume it.
 	if !*deep {
 		alone.deliver(twinSubject, formerSetup.TypeFrom)
 	}
@@ -53,8 +53,8 @@ func (c formerCase) playOverlap(t *testing.T, choose formerChooser) string {
 	return w.consumedOnce(resendSubject)
 }
 
-// consumedOnce lets a worker continue both tasks, and returns a violation unless the signal was consumed exactly once.
-// The argument is the Subject of the second task's message.
+// consumedOnce lets a worker continue both tasks. It returns "" if the signal was consumed exactly once, and otherwise
+// describes the problem. The argument is the Subject of the second task's message.
 func (w *formerWorld) consumedOnce(duplicate string) string {
 	time.Sleep(time.Hour)
 	for _, subject := range []string{duplicate, formerMessage.Subject} {

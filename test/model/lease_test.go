@@ -25,7 +25,7 @@ var leasePolicy = claim.Policy{Lease: time.Second, ChallengerMargin: time.Second
 
 func second(n uint8) time.Time { return now.Add(time.Duration(n) * time.Second) }
 
-// leaseState is a leased claim as it is stored, together with the true times of its writes.
+// leaseState is one state of the model: the current time, the stored claim, and when its lease was really renewed.
 type leaseState struct {
 	clock uint8
 
@@ -37,7 +37,7 @@ type leaseState struct {
 	cancel, ended   bool
 
 	renewed   uint8 // when the holder last wrote
-	extended  uint8 // like renewed, but also set by any write of release 0.3.0, because each of those extends the lease
+	extended  uint8 // when the lease was last extended: by the holder, or by any write of a 0.3.0 process
 	violation violation
 }
 
@@ -49,8 +49,8 @@ type leaseRules struct {
 
 var productLease = leaseRules{stored: claim.NewStored, write: func(*claim.Claim) {}}
 
-// leaseProcess is one process, and implements its claim.Store. If old is set, the process runs release 0.3.0,
-// which preserves Claim.HolderWrite as an unknown field, and neither reads nor sets it.
+// leaseProcess models one process. It also implements claim.Store, on top of its leaseState. If old is set, the process
+// runs release 0.3.0, which preserves Claim.HolderWrite as an unknown field, and neither reads nor sets it.
 type leaseProcess struct {
 	leaseState
 	rules leaseRules

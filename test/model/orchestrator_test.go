@@ -40,7 +40,8 @@ func (s *state) marked() bool {
 }
 
 // mark emits the steps for an execution that is marked as unsent (orchestrator/O9). Without a fault, the model sends
-// the task and clears the mark in one step. Clearing it only when the task has finished would behave the same.
+// the task and clears the mark in one step. The product may clear the mark only when the task finishes, but that
+// behaves the same, so it is not modelled separately.
 func (m *model) mark(s state) {
 	if t := s; s.lateClear {
 		if t.lateClear = false; s.marked() {
@@ -147,7 +148,7 @@ func (m *model) runExamine(s state, in examineInput, what string) {
 
 func (m *model) applyFinding(t *state, a examineResult, of id) {
 	switch {
-	case a.write: // the write was decided from a stale read, so it fails its ETag condition
+	case a.write: // nothing changes: the write was decided from a stale read, so it fails its ETag condition
 	case a.found == claim.FoundCompleted, a.found == claim.FoundFailed:
 		t.event(m.records.list[of])
 	case a.found == claim.FoundAbandoned:
@@ -178,7 +179,8 @@ func (m *model) operator(s state) {
 	case failed:
 		if s.run < maxRuns {
 			m.replay(s, false, "an operator replays")
-			if m.declared[0].Keyed { // request a new key even if that is unsafe, to test the claim's own check
+			// Request a new idempotency key even where that is unsafe, to test that the claim's rules catch it.
+			if m.declared[0].Keyed {
 				t := s
 				t.newKey = true
 				m.replay(t, false, "an operator replays under a new key")
@@ -200,7 +202,8 @@ func (m *model) operator(s state) {
 	}
 }
 
-// discard records a discard in the claim. The task's messages stay in the queue, which models a later resend.
+// discard records a discard in the claim. It leaves the task's messages in the queue, where they stand for messages
+// that are sent again after the discard.
 func (m *model) discard(s state) {
 	r := m.records.list[s.cur]
 	if r.status != claim.StatusInProgress && r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
@@ -229,7 +232,7 @@ func (m *model) cancel(t *state) {
 
 func (m *model) replay(s state, asserted bool, what string) {
 	// After an assertion or an unknown outcome, the product delays a replay by the lease, its margin, the call's
-	// timeout and 15 minutes. No request is in flight after that.
+	// timeout and 15 minutes. The model represents that delay by allowing no replay while a request is in flight.
 	if (asserted && m.rules.assertionWaits || s.uncertain) && s.inFlight() {
 		return
 	}

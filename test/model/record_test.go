@@ -12,8 +12,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// record is a claim reduced to the fields that decisions depend on. A time is reduced to whether it has passed. A
-// random nonce is reduced to the name of the process that wrote it and still remembers it.
+// record is a claim reduced to the fields that decisions depend on. Instead of a time, it stores whether that time has
+// passed. Instead of a random ID (Claim.Owner or Claim.Nonce), it stores which process would recognise that ID as its
+// own.
 type record struct {
 	status            claim.Status // empty if no claim exists
 	run               uint8
@@ -51,8 +52,8 @@ type resolution struct {
 // resolvedRef is the result reference that every resolve supplies, so a second resolve is an exact repeat of the first.
 const resolvedRef = "found"
 
-// name replaces a random nonce in the model's claims. A process writes a nonce to recognise its own lease or write
-// later. The model stores only which process would still recognise it: a worker, the orchestrator, or none.
+// name identifies a process. A real process writes a random nonce to the claim, to recognise its own lease or write
+// later. The model stores the process's name instead, or noName once the process has forgotten the nonce.
 type name uint8
 
 const (
@@ -160,8 +161,8 @@ func (r record) claim() *claim.Claim {
 	return c
 }
 
-// abstract converts a real claim to the model's compact record; record.claim converts it back. The record identifies
-// a result by its fence, which differs for every write that completes a claim.
+// abstract converts a real claim to the model's compact record; record.claim converts it back. The record omits the
+// result. The fence stands in for it, because every write that completes a claim has a different fence.
 func abstract(c claim.Claim) record {
 	r := record{
 		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), writer: named(c.Nonce),
@@ -211,7 +212,7 @@ type id uint16
 type renaming struct {
 	of    id
 	from  name
-	write bool // rename the writer, not the owner
+	write bool // true to clear record.writer, false to clear record.owner
 }
 
 func newRecords() *records {
@@ -230,8 +231,9 @@ func (r *records) id(rec record) id {
 	return next
 }
 
-// rename models that process n forgets a nonce, and so no longer recognises its lease or its write. It returns the id
-// of a copy of r.list[of] in which noName replaces n in one field: writer if write is true, and otherwise owner.
+// rename models that process n forgets a nonce, and so no longer recognises its lease or its write. It copies the given
+// record, replaces n with noName in the field owner, and returns the copy's id. If write is true, it changes the field
+// writer instead.
 func (r *records) rename(of id, n name, write bool) id {
 	rec := r.list[of]
 	if !write && rec.owner != n || write && rec.writer != n {

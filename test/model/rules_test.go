@@ -35,8 +35,8 @@ type rules struct {
 	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
 	notFound             op      // the write that follows a lookup which finds nothing
 	pollTimeout          outcome // the failure when polling reaches the deadline
-	exchangesMark        bool    // an execution that is marked as unsent gets an outbox entry if its task may not have been sent
-	assertionWaits       bool    // a replay with an assertion waits until no call can be in flight, whatever the failure
+	exchangesMark        bool    // an outbox entry replaces an execution's unsent mark if its task may not have been sent
+	assertionWaits       bool    // every replay with an assertion waits until no call can be in flight
 }
 
 var product = rules{
@@ -228,7 +228,8 @@ const (
 	unknownOutcome outcome = iota
 	windowOutcome
 	exhaustedOutcome
-	// rejectedOutcome has the effect "unknown". rejectedOutcome+1 has "partial", and rejectedOutcome+2 has "none".
+	// rejectedOutcome is the index of the first of the three DownstreamRejected failures above. Their effects are
+	// "unknown", "partial" and "none", in that order.
 	rejectedOutcome
 )
 

@@ -11,8 +11,8 @@ import (
 // state is everything that the next step can depend on. It is comparable and has no pointers, so
 // that millions fit in a hash table.
 type state struct {
-	// The claim's versions in Cosmos DB. Every write is conditional, so a write based on any version but the current
-	// one can never succeed.
+	// The claim's versions in Cosmos DB. Every write is conditional, so the model keeps a delayed write only while the
+	// version that it is based on is current.
 	cur, prev id    // the current version, and the previous one, which a lagging replica returns
 	stale     bool  // cur is older than the lease plus its margin, so it may be taken over
 	late      [3]id // delayed writes that may still replace cur: one per worker, then the orchestrator's
@@ -35,14 +35,14 @@ type state struct {
 	asserted       bool
 	newKey         bool  // the replay requests a new key
 	repaired       bool  // the second run has another payload
-	resubmitted    bool  // another tool has started the second run
+	resubmitted    bool  // a tool other than oneeffect has resubmitted the dead letter, starting the second run
 	cancelReturned bool  // a cancel request has succeeded
 	uncertain      bool  // to replay the failed task, an operator must assert that nothing was applied
 	digest         uint8 // the result's digest, modelled as the fence of the attempt that completed the claim
 	outbox         uint8 // the number of the run whose task is waiting in the outbox
 	unsentRun      uint8 // the run that the execution marks as unsent
-	markSent       bool  // the task has been sent, but is still marked as unsent
-	lateClear      bool  // a stalled sender has yet to clear the unsent mark
+	markSent       bool  // the task has been sent, but its execution still marks it as unsent
+	lateClear      bool  // an orchestrator has sent the task and stalled; it may still clear unsentRun
 	doneEvent      uint8 // the result digest of a TaskCompleted event that is in flight
 	failEvent      [maxRuns + 1]failEvent
 	resolved       bool // an operator resolved the claim
@@ -69,8 +69,8 @@ const (
 
 var statuses = [...]execution.Status{execution.Running, execution.Completed, execution.Failed, execution.Cancelled}
 
-// slot is one worker's state. It has one delivery at a time, because claim.Manager reports a
-// second delivery of the same task as busy.
+// slot is one worker's state. A modelled worker handles one delivery at a time, because a real worker's claim.Manager
+// rejects a concurrent delivery of the same task as busy.
 type slot struct {
 	phase   phase
 	op      op // the next write or settlement, or the write whose outcome is unknown
@@ -78,11 +78,11 @@ type slot struct {
 	outcome outcome // the failure that is to be written
 	view    id      // the claim as this worker last wrote or read it
 	fence   uint8
-	fresh   bool // the field view still equals the stored claim
+	fresh   bool // slot.view still equals the stored claim
 	trust   bool // the worker believes that its lease is valid
 	long    bool // the worker is in a long call, during which it renews its lease
-	// authorised allows one call after a cancel. It is set if the worker was busy when the cancel was recorded, and
-	// cleared by the worker's next write or call.
+	// authorised means that one more call after a cancel is no violation, because the worker was already handling the
+	// task when the cancel was recorded. The worker's next write or call clears it.
 	authorised bool
 	run        uint8
 	asserted   bool

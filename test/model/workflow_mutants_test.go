@@ -29,7 +29,7 @@ type flowRules struct {
 	patched func(reply, earlier bool) bool
 
 	acknowledges       func(error) bool // whether this result of Orchestrator.Signal counts as a success
-	savesBeforeTimeout bool             // if false, the claim write that precedes a wait's timeout is skipped
+	savesBeforeTimeout bool             // if false, a wait times out without the claim write that detects a new signal
 }
 
 var productFlow = flowRules{
@@ -67,8 +67,8 @@ func acknowledgeOutbox(r *flowRules) {
 	}
 }
 
-// swapQueueRule is a mutation that swaps two rules for a message of an earlier run: the task queue should drop such
-// a message, and an existing queue should let it continue the task.
+// swapQueueRule is a mutation that makes the task queue and an existing queue follow each other's rule for a message of
+// an earlier run. A correct worker drops such a message on the task queue, but continues the task on an existing queue.
 func swapQueueRule(r *flowRules) {
 	r.decode = func(t *worker.Task) { t.Source.HasReconciler = !t.Source.HasReconciler }
 }
@@ -218,8 +218,8 @@ var flowMutants = []flowMutant{
 	}), resolvedList, 0, stepSkipped},
 }
 
-// keepSignals makes a write preserve the stored signals. A mutant that falsifies the signals on a read uses it to
-// keep the false ones out of the stored claim.
+// keepSignals makes a write preserve the stored signals. Some mutants falsify the signals when they read the claim.
+// They use keepSignals so that the false signals are not written back.
 func keepSignals(old, next *claim.Claim) {
 	if old != nil {
 		next.Signals = old.Signals

@@ -22,8 +22,9 @@ func (s *flowState) replay(message flowMessage) {
 	s.enqueue(message)
 }
 
-// repair lets an operator replay or resolve a failed run. That counts towards the limit of runs, not of faults.
-// The operator waits for calls in flight, and asserts or resolves only what is true.
+// repair lets an operator replay or resolve a failed run. That counts towards the model's limit of runs, not its limit
+// of faults. The operator makes no mistakes: they wait for calls in flight, resolve only a step that was applied, and
+// assert "not applied" only for a step that was not.
 func (m *flowModel) repair(s flowState, c *claim.Claim) {
 	if !m.runsLeft(&s) || m.wakesExisting() && !s.reported {
 		return
@@ -60,9 +61,9 @@ func (m *flowModel) resolve(t *flowState, c *claim.Claim, step flowStep) {
 	}
 }
 
-// correct models an operator who resolved a step with a mistyped value, and now resolves it again with the right
-// one. It does so in every state, to test the claim's own check. If the handler is a list of steps, the claim
-// must accept the correction whenever the task has failed and no call has an unknown outcome.
+// correct models an operator who resolved a step with a mistyped value, and now resolves it again with the right one.
+// The operator tries this in every state, so the claim itself must reject an unsafe correction. If the handler is a
+// list of steps, the claim must accept it whenever the task has failed and no call has an unknown outcome.
 func (m *flowModel) correct(s flowState, c *claim.Claim) {
 	step := flowSteps[reserve]
 	if c == nil || string(c.ResultOf(step).Value) != mistypedValue {

@@ -18,8 +18,9 @@ import (
 // and every backoff rounds to zero.
 func at(hour uint8) time.Time { return now.Truncate(time.Hour).Add(time.Duration(hour) * time.Hour) }
 
-// flowPolicy has a short retention on purpose: only a minute longer than a task's lifetime. A claim must be retained
-// for that lifetime after its wait ends, so the checks fail unless the worker extends the retention.
+// flowPolicy retains a claim for only a minute longer than a task's lifetime, on purpose. The checks require a claim to
+// be retained for a whole lifetime after its workflow's wait ends. With so little to spare, they fail if the worker
+// does not extend the retention to cover the wait.
 var flowPolicy = claim.Policy{Lease: 5 * time.Minute, MaxStarts: maxStarts, Retention: message.TaskLifetime + time.Minute}
 
 const signalName = "vote"
@@ -34,8 +35,10 @@ type flowState struct {
 	queue  [6]flowMessage // sorted; the zero value is no message
 	signal [2]relay
 
-	letter      flowMessage // the newest dead letter, whose id a replay reuses; set only if flowModel.wakesExisting
-	committedAt uint8       // the hour at which the signal entered the outbox; cleared when it leaves
+	// letter is the newest dead letter, whose message id a replay reuses. It is recorded only if the model sends
+	// signals to a workflow on an existing queue (flowModel.wakesExisting).
+	letter      flowMessage
+	committedAt uint8 // the hour at which the signal entered the outbox; cleared when it leaves
 
 	effects  flowEffects
 	keyKnown [len(flowSteps)]uint8 // for each step, bit i is set if the downstream knows the key of run i
@@ -47,7 +50,7 @@ type flowState struct {
 	deleted   bool // the claim was deleted by hand
 	orphaned  bool // a worker lost its lock, and died before it scheduled its retry
 	reported  bool // the newest run has a dead letter
-	timely    bool // a signal was acknowledged before its wait ended
+	timely    bool // a signal's sender got a success before the wait's timeout, so the wait must not time out
 	faults    uint8
 	violation violation
 }
@@ -55,8 +58,8 @@ type flowState struct {
 // flowEffects counts the effects of each step.
 type flowEffects [len(flowSteps)]uint8
 
-// version is one stored version of the claim. Instead of random nonces, it records which worker would recognise the
-// version as its own write.
+// version is one stored version of the claim. A real worker recognises its own write by a random value in the claim,
+// the nonce. The model uses the fields holder and write instead.
 type version struct {
 	claim   claimID
 	holder  uint8 // the worker's index plus 1; 0 for none
@@ -69,8 +72,8 @@ type flowWorker struct {
 	message  flowMessage
 	unlocked bool // the worker has lost its lock, and its message is back in the queue
 	stalled  bool // the worker is frozen, so its lease can expire
-	// authorised allows one call after a cancel. It is set if the worker was busy when the cancel was recorded, and
-	// cleared by the worker's next write or call.
+	// authorised lets the worker make one call after a cancel, which it may not have seen yet. It is set if the worker
+	// was busy when the cancel was recorded, and cleared by the worker's next write or call.
 	authorised bool
 }
 
@@ -82,7 +85,7 @@ type flowMessage struct {
 	sender           uint8 // identifies who sent a wake-up, so that different wake-ups have different message ids
 	resent           bool  // the reconciler has sent this message
 	asserted, newKey bool
-	again            bool // a retry or redelivery; set only if that changes what the worker does
+	again            bool // a retry or redelivery of a resent message; for other messages, the model need not know
 	resumes          bool // the message is marked as continuing a workflow
 	timer            bool // the message was scheduled for the end of a wait
 }
@@ -115,7 +118,7 @@ const (
 	relayed
 	relayedAgain
 	interrupted // the signal is in the claim, but also still in the outbox
-	committed   // the signal is only in the outbox, and its request has failed
+	committed   // the signal is only in the outbox, and the API request that submitted it has failed
 )
 
 // enqueue adds a message to the queue. It panics if the array is full, so that no message is silently lost.

@@ -20,14 +20,14 @@ type flowCase struct {
 
 	// complete, if set, reports whether a COMPLETED claim has had the effects that it should.
 	complete   func(c *claim.Claim, e flowEffects) bool
-	compatible bool // the last version of the workflow function must be able to continue any version's journal
+	compatible bool // the last element of functions must be able to finish a task that any other has started
 	form       flowForm
 
-	requested bool // the signal is sent with Orchestrator.Signal
-	vetoes    bool // the first signal has another name than the second
-	outlived  bool // the reconciler may find a run past notAfter
+	requested bool // signals go through the real Orchestrator.Signal
+	vetoes    bool // the first signal is named vetoName instead of signalName
+	outlived  bool // the reconciler may fail a run because its notAfter has passed
 	existing  bool // the task is sent to an existing queue
-	twice     bool // the existing queue has the task twice, and may lose one of the messages
+	twice     bool // the existing queue holds two messages for the task, and may lose one
 	// resolves lets the operator resolve a failed step with a result value. A third run is then allowed, and a call
 	// can be rejected or lose its response without counting towards the limit of faults.
 	resolves bool
@@ -114,8 +114,8 @@ func approval(wf flowAPI) error {
 	return wf.run(reserve)
 }
 
-// votesAndFails is a workflow that fails after two waits for a signal. It must leave a dead letter, although timer or
-// wake-up messages of both waits may still be queued.
+// votesAndFails is a workflow that fails after two waits for a signal. Several of its messages may then still be
+// queued: the timers and wake-ups of both waits. Workers must not drop them all: the failure must leave a dead letter.
 func votesAndFails(wf flowAPI) error {
 	return errors.Join(votes(wf), errors.New("not elected"))
 }
@@ -161,7 +161,8 @@ func waitAndShip(wf flowAPI) error {
 	return wf.run(ship)
 }
 
-// shipAndFail is a workflow that can fail in two runs: first because its step is rejected, and then after a sleep.
+// shipAndFail is a workflow that can fail twice. Its first run fails if the step is rejected. A replay can then pass
+// the step, and fails after the sleep.
 func shipAndFail(wf flowAPI) error {
 	if err := wf.run(ship); err != nil {
 		return err
@@ -170,8 +171,9 @@ func shipAndFail(wf flowAPI) error {
 	return errors.New("not delivered")
 }
 
-// betweenSleeps returns a workflow that sleeps before and after its only step. The guarded version first calls
-// Workflow.Patched to choose that step. At each sleep, a worker with the other version may take over.
+// betweenSleeps returns one of two versions of a workflow that sleeps before and after its only step, "reserve". The
+// new version (guarded is true) runs "charge" instead, if Workflow.Patched returns true. At each sleep, a worker with
+// the other version may take over.
 func betweenSleeps(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		step := reserve
@@ -187,8 +189,9 @@ func betweenSleeps(guarded bool) flowFunction {
 	}
 }
 
-// beforeReserve returns a workflow that runs the step "reserve" between two sleeps. The guarded version inserts
-// "charge" before it if Workflow.Patched returns true. At each sleep, a worker with the other version may take over.
+// beforeReserve returns one of two versions of a workflow that runs the step "reserve" between two sleeps. The new
+// version (guarded is true) runs "charge" before that step, if Workflow.Patched returns true. At each sleep, a worker
+// with the other version may take over.
 func beforeReserve(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		steps := []flowStep{reserve}
@@ -203,7 +206,8 @@ func beforeReserve(guarded bool) flowFunction {
 	}
 }
 
-// branchOnValue chooses its steps from a value that an operator may correct.
+// branchOnValue chooses its steps from the result of "reserve". An operator may resolve that step with mistypedValue,
+// and correct the value later.
 func branchOnValue(wf flowAPI) error {
 	value, err := wf.result(reserve)
 	switch {

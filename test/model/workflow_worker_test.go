@@ -125,7 +125,7 @@ type rerun struct {
 	path    []branch // the prepared responses that the worker has yet to get
 	request request  // the worker's first request after the prepared responses have run out
 
-	written  []claim.Claim // each claim that the worker wrote, in full; the versions below omit the owner, fence and nonce
+	written  []claim.Claim // each claim that the worker wrote, with the owner, fence and nonce that a version omits
 	versions []version     // the claim versions that the worker has seen; their indexes serve as ETags
 	stalled  time.Duration
 	received []string // the signals that the function has seen
@@ -182,7 +182,8 @@ func (x *rerun) handle() {
 	x.send(settlement)
 }
 
-// send returns the next response in x.path. When none is left, every request fails, so that Handle returns.
+// send returns the next prepared response in x.path. When none is left, it saves the first unanswered request in
+// x.request, which is the result of the rerun. It fails that request and all later ones, so that Handle returns.
 func (x *rerun) send(r request) response {
 	r.repeated = len(slices.Compact(slices.Sorted(slices.Values(x.received)))) < len(x.received)
 	r.waited = x.waited && x.model.requested
@@ -195,8 +196,8 @@ func (x *rerun) send(r request) response {
 	}
 	next := x.path[0].response
 	if x.path = x.path[1:]; next.stalled {
-		// Simulate a stall that uses up all but 30 seconds of the lease. That is too little to start a call. A stall
-		// of the whole lease would race with a timer.
+		// Simulate a stall that leaves 30 seconds of the lease, which is too little to start a call. A stall of the
+		// whole lease would race with the lease's timer.
 		x.stalled += flowPolicy.Lease - 30*time.Second
 	}
 	return next
@@ -255,7 +256,7 @@ func (x *rerun) write(c claim.Claim, condition version) (claim.ETag, error) {
 	x.written = append(x.written, c)
 	next := version{holder: 1, write: uint8(len(x.written))}
 	switch {
-	case len(x.path) > 0: // reuse the id from an earlier run of Handle, because computing it is slow
+	case len(x.path) > 0: // claims.id is slow, so reuse its result from an earlier run of Handle
 		next.claim = x.model.requests[x.path[0].parent].next.claim
 	case x.request.kind == 0:
 		x.model.rules.write(x.model.claims.get(condition.claim), &c)
@@ -280,7 +281,7 @@ type flowStep uint8
 const (
 	charge flowStep = iota
 	reserve
-	ship  // a rejection of this step does not count towards the limit of faults
+	ship  // the downstream may reject this step without using up one of the faults that the model allows
 	renew // the step "charge" when it runs in a workflow's second round
 	refund
 	release

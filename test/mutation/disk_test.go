@@ -1,7 +1,7 @@
 package mutation
 
-// diskMutants break the emulators' disk storage. Other emulator defects have a run-time switch (control.Hub.Off).
-// These edit the source instead, because only the storage's own tests should ever run with broken storage.
+// diskMutants break the emulators' disk storage by editing its source. Other emulator defects can be switched on at run
+// time (control.Hub.Off). Storage has no such switch, because only its own tests should ever break it.
 var diskMutants = []mutant{
 	{
 		"D1", "a group is acknowledged before it is synced", "../emulator/disk/log.go",

@@ -84,8 +84,8 @@ var adviceMutants = []mutant{
 	},
 }
 
-// furtherEdits has additional edits, by a mutant's description. They are needed where several files guard against
-// the same bug.
+// furtherEdits maps a mutant's description to its edits in other files. If several files prevent the same bug, the
+// mutant must change them all to bring the bug back.
 var furtherEdits = map[string][]mutant{
 	earlierRunIsDeadLettered: {{file: "worker/settle.go", original: `s.Run = c.Run`, replacement: `s.Run = a.task.Run`}},
 	signalSkipsWaitingClaim:  {{file: "orchestrator/signal_delivery.go", original: `case stored == nil:`, replacement: "case stored == nil && why == nil:\n\t\treturn c, nil\n\tcase stored == nil:"}},

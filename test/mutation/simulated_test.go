@@ -234,8 +234,8 @@ func TestSimulation_CatchesMutants(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				// A mutant must be caught if it has no test of its own. It must also be caught if simulated.md says
-				// that it was, unless -rewrite is recording new results.
+				// The simulation must catch a mutant that has no test of its own. Unless -rewrite is set, it must also
+				// catch every mutant that simulated.md lists as caught.
 				if c.histories == 0 && (m.test == "" || known[m.description].histories > 0 && !*rewrite) {
 					t.Fatalf("not caught by %d histories", maxHistories)
 				}

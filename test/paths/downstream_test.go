@@ -161,7 +161,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func orderOf(body []byte) string {
 	var p payload
-	_ = json.Unmarshal(body, &p) // a request without a body concerns no order
+	_ = json.Unmarshal(body, &p) // if the request has no body, the order is ""
 	return p.Order
 }
 

@@ -118,7 +118,8 @@ func (s *system) failOneChild() {
 	s.require(got.status == failed && got.effect == partial && got.applied == "ship", "the parent is %+v", got)
 }
 
-// notified counts the order tasks for which the orchestrator has published a notification.
+// notified counts the tasks for which the orchestrator has published a notification. It leaves out the task "first",
+// which is sent before every scenario.
 func (s *system) notified() int {
 	receiver, err := s.bus.NewReceiverForSubscription(s.prefix+notifyTopic, notifySubscription, nil)
 	s.must(err)

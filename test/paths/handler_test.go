@@ -24,9 +24,9 @@ type handler struct {
 type step struct {
 	name       string
 	idempotent bool
-	version    string // set it to change the step: it goes into the URL's query, and in Go into WithVersion
+	version    string // simulates a changed step; it is added to the URL's query, and in Go also passed to WithVersion
 	timeout    time.Duration
-	after      string // an earlier step, whose id the request carries
+	after      string // the name of an earlier step; this step's request includes the id that it returned
 
 	lookup, health bool
 	polls, oauth2  bool   // YAML only

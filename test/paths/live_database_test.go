@@ -39,7 +39,7 @@ func (r *remote) lane(n int) process.Settings {
 	return s
 }
 
-// laneContainers returns the definitions of the claims and executions containers that s names.
+// laneContainers returns the definitions of a lane's claims and executions containers, with the names in s.Containers.
 func laneContainers(s process.Settings) (containers []cosmos.Container) {
 	names := map[string]string{"claims": s.Containers.Claims, "executions": s.Containers.Executions}
 	for _, c := range cosmos.Table() {
@@ -93,7 +93,7 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// reset restores the two containers that s names to the state in which "taskctl setup" creates them.
+// reset restores a lane's two containers (s.Containers) to the state in which "taskctl setup" creates them.
 func (r *remote) reset(ctx context.Context, s process.Settings) error {
 	for _, c := range laneContainers(s) {
 		if err := r.empty(ctx, c); err != nil {

@@ -66,7 +66,7 @@ type cell struct {
 	id   string
 
 	state, why string
-	took       time.Duration // the duration of the rehearsal in virtual time, and later that of the live run
+	took       time.Duration // how long the scenario took in virtual time (see rehearse); the live run overwrites it
 }
 
 const passed, broken, leftOut, notRun = "passed", "FAILED", "left out", "not run"

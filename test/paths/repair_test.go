@@ -192,8 +192,8 @@ var repairScenarios = []scenario{
 	},
 }
 
-// resubmitScenarios send a dead letter again as the Azure portal does (claim/C22). On the
-// orchestrator's task queue, that starts no run.
+// resubmitScenarios send a dead letter again as the Azure portal does (claim/C22). On an existing queue, that can run
+// the task again. On the orchestrator's task queue, it does not.
 var resubmitScenarios = []scenario{
 	{
 		name: "unchanged, three times", handler: steps(charge), want: rejectedOnce, onQueue: new(done("charge")),

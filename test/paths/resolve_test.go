@@ -82,7 +82,7 @@ var resolveScenarios = []scenario{
 	},
 }
 
-// loseShipment fails the task "a" after its first step, ship, was applied.
+// loseShipment makes the task "a" fail as OutcomeUnknown: its first step, ship, is applied, but the response is lost.
 func (s *system) loseShipment() {
 	s.Helper()
 	replies("ship", loseResponse, ok)(s)

@@ -204,8 +204,9 @@ func (s *system) await(order string) (r report) {
 	return r
 }
 
-// drain waits until no message is left that could cause a call. A run on Azure ignores messages that are scheduled
-// too far ahead to wait for, such as the timer of a wait that a signal has already ended.
+// drain waits until no message is left that could cause a call. When the test runs against Azure, drain ignores
+// messages that are scheduled too far ahead to wait for. An example is the timeout message of a workflow whose signal
+// has arrived.
 func (s *system) drain() {
 	s.Helper()
 	tooLate := func(m *azservicebus.ReceivedMessage) bool {

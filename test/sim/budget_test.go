@@ -89,7 +89,7 @@ func TestBudget_HappyPath(t *testing.T) {
 	}
 }
 
-// The check of how many Azure operations a task may cost must report exactly the operations that exceed the limit.
+// Each fault makes a task cost more operations than its budget allows. Exactly those operations must be reported.
 func TestBudget_ReportsExtraOperations(t *testing.T) {
 	for name, test := range map[string]struct {
 		taskType            string

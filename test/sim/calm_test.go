@@ -69,8 +69,8 @@ func (s *simulation) taskOfClaim(id string) string {
 	return id
 }
 
-// calm returns the first time in a period at which tasks of a type may be delayed, or else the period's end. The causes
-// are an injected Azure fault, an unrelated downstream outage and a pause of the type.
+// calm returns the time, between from and until, up to which tasks of a type are undisturbed. They are disturbed by an
+// injected Azure fault, an unrelated downstream outage or a pause of the type.
 func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	if slices.ContainsFunc(s.plan.Steps, func(st step) bool {
 		begun := s.start.Add(st.At).Before(until)

@@ -14,8 +14,8 @@ var onlyCheck = flag.String("check", "", "report only the violations of this che
 const (
 	checkOnce     = "ONCE"     // the downstream applies no effect twice
 	checkMessages = "MESSAGES" // the queue holds only a limited number of messages for one task
-	checkReleased = "RELEASED" // a worker handles each message that it requests, so the SDK need not release it
-	checkEnds     = "ENDS"     // every uncancelled task and fan-out finishes if the operator follows the advice
+	checkReleased = "RELEASED" // a worker requests no message that it does not handle; see checkReleases
+	checkEnds     = "ENDS"     // every uncancelled task and fan-out finishes if the operator follows the runbook
 )
 
 func init() {
@@ -53,8 +53,8 @@ func (s *simulation) expect(check string, holds bool, format string, args ...any
 // look reads a task's or fan-out's status as an operator does, and passes the report to each feature's observe
 // hook.
 func (s *simulation) look(id string) (taskReport, bool) {
-	// Read the downstream's effects before the report, because the report need only account for effects that precede
-	// it.
+	// Read the downstream's effects first. Otherwise they could include an effect that happened after the report, which
+	// the report cannot know of.
 	var ledger []ledgerEntry
 	for _, task := range s.plan.tasksOf(id) {
 		ledger = append(ledger, s.vendor.entries(task)...)
@@ -77,8 +77,9 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	return r, true
 }
 
-// upToRun filters out the downstream effects of runs later than r.run, because the report r may come from a lagging
-// replica. It keeps such an effect if r lists its step, which shows that the product did read the later run.
+// upToRun returns the downstream effects that report r must account for. r may come from a lagging replica, so the
+// effects of runs after r.run are left out. An effect stays if r lists its step, because r then does know of the later
+// run.
 func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
 	if !s.plan.claimsLag() {
 		return ledger
@@ -113,7 +114,7 @@ func (s *simulation) ended(r taskReport) bool {
 	return s.plan.formOf(r.id).ended(r)
 }
 
-// spared reports whether no planned fault can make a task fail. If such a task fails anyway, the product has a bug.
+// spared reports whether the task is safe from all planned faults. If it fails anyway, the product has a bug.
 func (s *simulation) spared(id string) bool {
 	t := s.plan.Specs[id]
 	return t != nil && !t.MayFail && !s.plan.causes(azureFails|tasksFail)
@@ -132,8 +133,8 @@ func (s *simulation) checkLedger(task string) {
 // checkMessages checks that the number of a task's messages that wait in the queue at once stays within a limit. The
 // limit grows by one for each run, each send by the producer or operator, each fault and each wake-up of a workflow.
 //
-// A message that the reconciler has resent may acquire the claim before the original does, and the limit allows for
-// that too. It happens only with a backlog, or if the simulation stops all processes for hours (plan.Morning and
+// The limit also allows for a message that the reconciler has resent acquiring the claim before the original does.
+// That happens only with a backlog, or if the simulation stops all processes for hours (plan.Morning and
 // taskSpec.Dormant).
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
@@ -170,8 +171,8 @@ func (s *simulation) checkMessages(task string) {
 			}
 			queued += queueChange(&e)
 			switch {
-			// A redelivery shows that an original message was never settled. It stays in the queue with its retry
-			// message, so the messages in retried now count towards the limit.
+			// A redelivery shows that an original message was never settled. Both it and its retry message stay in the
+			// queue, so stop exempting retry messages from the limit.
 			case e.Kind == "delivered" && e.Delivery > 1:
 				clear(retried)
 			case isWorker(e.Client):
@@ -182,9 +183,9 @@ func (s *simulation) checkMessages(task string) {
 	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)
 }
 
-// checkReleases checks that workers do not request messages which the SDK must then release unhandled. Under
-// throttling, such a release would fail and leave the message locked. A release is allowed only just after another
-// delivery, when the worker is between two receive calls.
+// checkReleases checks that workers do not request more messages than they handle. The SDK returns a surplus message to
+// the queue with an AMQP release. Under throttling, that would fail and leave the message locked. A release is allowed
+// only just after another delivery, when the worker is between two receive calls.
 func (s *simulation) checkReleases() {
 	// Without a retry queue, the worker releases messages on purpose.
 	if s.plan.causes(azureFails) || s.plan.has(noRetryQueue) {

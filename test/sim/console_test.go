@@ -295,9 +295,9 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
 			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, Force: found.mistyped, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
-		// Resolve rejects l if the last failure belongs to another run. If that run's dead letter is lost, the error
-		// advises replaying l to get a new one. Follow that advice unless the verdict is "safe". A safe replay would
-		// run the task, which could repeat what the operator did by hand.
+		// Resolve rejects the dead letter l if the task's last failure belongs to another run. If that run's dead
+		// letter is lost, the error advises replaying l, which produces a new dead letter. Follow that advice unless
+		// the verdict is "safe". A safe replay would run the task, which could repeat what the operator did by hand.
 		if replayed = err != nil && strings.Contains(err.Error(), "if there is none, replay this one") && l.Verdict != deadletter.Safe; replayed {
 			return c.replayWith(replayChoice{})(ctx, l)
 		}

@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// deadLetterPages caches the dead letters of each entity. Opening a new link for each task that the operator
-// inspects would be a seventh of the cost of a simulation run.
+// deadLetterPages caches the dead letters of each entity. Without it, the simulated operator would open a new AMQP link
+// for each task that it inspects. Those links would make up a seventh of a simulation run's cost.
 type deadLetterPages struct{ byEntity sync.Map }
 
 type deadLetterPage struct {

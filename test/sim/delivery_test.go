@@ -25,9 +25,9 @@ func redelivered(e control.Event) bool {
 
 func expired(e control.Event) bool { return e.Kind == "lock-expired" && e.Entity == message.Tasks }
 
-// Either a settlement is applied and its response is lost, or it is not applied and the message is redelivered
-// (servicebus/S3). In both cases the claim has the result, so the task is called and completed once (claim/C2,
-// execution/E1).
+// The test loses either a settlement's response or the settlement itself, in which case the message is redelivered
+// (servicebus/S3). The claim already has the result, so the downstream is called once and the task completes once
+// (claim/C2, execution/E1).
 func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) {
 	for kind, k := range kinds {
 		for when, deliveries := range map[string]int{"after": 1, "before": 2} {
@@ -87,9 +87,8 @@ func TestDuplicate_InOneProcessRunsOnce(t *testing.T) {
 	}
 }
 
-// The worker schedules a retry message and dies before it settles the original, which leaves two
-// messages for one claim.
-// That order is deliberate (servicebus/S4), and the task still completes once (claim/C2, execution/E1).
+// The worker schedules a retry message before it settles the original (servicebus/S4). Here it dies in between, which
+// leaves two messages for one claim. The task still completes once (claim/C2, execution/E1).
 func TestDuplicate_RetryAndUnsettledOriginalHaveOneEffect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

@@ -51,7 +51,8 @@ func init() {
 	register(faultFeature(crashes, 0.25, theme{others: []string{kills, killsAt, killsAt, killsAt, killsLate, pauses, pauses, terminates}}, 4, 10))
 }
 
-// faultFeature returns a feature that adds a random number of faults, within the given limits, from the set t.
+// faultFeature returns a feature that adds random faults, of the kinds that t lists, to a plan. The last two arguments
+// are the smallest and the largest number of faults to draw.
 func faultFeature(name string, chance float64, t theme, least, most int) feature {
 	f := feature{name: name, chance: chance, causes: azureFails, stage: stageSteps, counts: t.others, actions: map[string]func(*simulation, step){}}
 	for _, k := range t.kinds {

@@ -47,9 +47,9 @@ func init() {
 	}))
 }
 
-// stepFeature returns a feature that exercises the step s. The feature submits a task with only that step, and
-// inserts the step into existing Go and YAML handlers. Half of the workflows get the variant inWorkflow instead. The
-// callback chooses the downstream's responses to the step.
+// stepFeature returns a feature that exercises the step s. The feature submits a task with only that step, and inserts
+// the step into existing Go and YAML handlers. Into half of the workflows, it inserts the step that is passed as
+// inWorkflow. The callback chooses the downstream's responses to the step.
 func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []mishap) feature {
 	return feature{name: name, chance: 0.09, stage: stageTasks, generate: func(c *choice) {
 		c.plan.Types[s.name] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: []vendorStep{s}, Own: true}
@@ -77,7 +77,8 @@ func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []m
 
 // insertStep inserts s at a random position in a task type's steps.
 func (c *choice) insertStep(t *taskType, s vendorStep) {
-	// A worker rejects a list of steps whose longest call does not fit into its key window.
+	// Do not combine these steps. A worker rejects the handler if longStep's call does not fit into briefStep's key
+	// window.
 	if s == briefStep && slices.Contains(t.Steps, longStep) {
 		return
 	}

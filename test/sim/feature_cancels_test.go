@@ -49,7 +49,8 @@ func (s *simulation) cancel(id string) {
 }
 
 // cancelSucceeded records the time from which the checks treat a task as cancelled. Normally that is the time of the
-// first cancel request. In a simulation with faults of Azure, it is the time of the successful response.
+// first cancel request. If the simulation makes Azure fail, that request may have failed, so the time of the successful
+// response is used instead.
 func (s *simulation) cancelSucceeded(id string, requested time.Time) {
 	if s.plan.causes(azureFails) {
 		requested = time.Now()

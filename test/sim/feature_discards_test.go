@@ -20,7 +20,7 @@ const (
 	discards        = "an operator discards the dead letters"
 	discardsClaim   = "an operator discards an unfinished task"
 	discardsLetter  = "an operator discards the dead letter of an unfinished task"
-	checkDiscard    = "DISCARD" // bulk discards with every filter leave the dead-letter queue empty
+	checkDiscard    = "DISCARD" // checks that discardAll empties the dead-letter queue
 	deadLetterSweep = "discards"
 )
 
@@ -39,8 +39,8 @@ func init() {
 			s.count(st.Kind)
 		})},
 		epilogue: func(s *simulation) {
-			// Message locks can expire during a throttled discard. Discard a second time only if the API has reported a
-			// failure.
+			// If Service Bus throttles (the feature "credits"), message locks can expire during a discard. Allow a
+			// second discard then, but only if the API reported that the first one failed.
 			if failed := s.discardAll(); failed && s.plan.has("credits") {
 				time.Sleep(lastingThrottle)
 				s.discardAll()
@@ -91,8 +91,8 @@ func (s *simulation) discard(filter string) (failed bool) {
 	return response.Failed > 0
 }
 
-// discardByVerdict discards with an empty filter, and then by each verdict that is not safe. The verdict filters
-// also select dead letters whose tasks may have had an effect.
+// discardByVerdict discards with an empty filter, and then by each verdict that is not safe. The empty filter is not
+// enough, because it skips dead letters whose tasks may have had an effect.
 func (s *simulation) discardByVerdict() (failed bool) {
 	failed = s.discard(`{}`)
 	for _, verdict := range []string{"outcome unknown", "horizon expired", "handler changed", "inert"} {
@@ -104,8 +104,8 @@ func (s *simulation) discardByVerdict() (failed bool) {
 // discardAll tries once to discard every dead letter, with as many filters as that takes.
 func (s *simulation) discardAll() (failed bool) {
 	failed = s.discardByVerdict()
-	// A dead letter that is safe to replay, but whose call may have succeeded, must be selected by its failure
-	// reason.
+	// Some dead letters are safe to replay although their call may have succeeded. A filter on the verdict "safe" skips
+	// them unless it also names their failure reason.
 	for _, d := range s.deadLettersLeft() {
 		failed = s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason)) || failed
 	}
@@ -148,9 +148,11 @@ func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	op := s.taskOperator()
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next call tries again
+	// Ignore an error, because the simulation calls this function repeatedly.
+	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100)
 	for _, l := range letters {
-		// A resent message has the original payload, so it cannot continue a task whose payload was edited.
+		// Also skip a task whose payload was edited. submitTask resends the original payload, which could not continue
+		// that task.
 		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || slices.Contains(stateOf[meddler](s).edited, l.CorrelationID) {
 			continue
 		}

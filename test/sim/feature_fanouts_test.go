@@ -8,7 +8,8 @@ import (
 
 const fanOuts = "fan-outs"
 
-const checkParent = "PARENT" // a fan-out is not FAILED while a replayed child runs
+// checkParent names the check that a fan-out is not FAILED while a replayed child runs.
+const checkParent = "PARENT"
 
 func init() {
 	register(feature{
@@ -28,8 +29,8 @@ func init() {
 	})
 }
 
-// observeParent checks a fan-out's status against its children, which it reads afterwards. No child can restart in
-// between, because only the operator replays, and the operator waits for this check.
+// observeParent checks a fan-out's reported status against its children. It reads the children later than that status,
+// but no child can restart in between. Only the simulated operator replays, and it waits for this check to finish.
 func (s *simulation) observeParent(r taskReport) {
 	children := s.plan.Children[r.id]
 	if children != nil && r.status != "RUNNING" && r.effect == "none" {

@@ -23,7 +23,7 @@ const (
 	// While workers share an open circuit breaker, together they make at most one trial call per interval. They make
 	// no trial call while the downstream's health check fails.
 	checkTrials = "TRIALS"
-	// A stopping worker does not raise the delivery count of a message that it keeps locked until a retry.
+	// If a worker stops while a message waits in place for its retry, the message's delivery count does not rise.
 	checkKept = "KEPT"
 	// A worker's first non-idempotent call follows its own successful health check.
 	checkHealth = "HEALTH"
@@ -42,12 +42,12 @@ const scalesOut = "the autoscaler adds a worker"
 // Times and limits that the documentation guarantees.
 const (
 	defaultPoll  = 4 * second // the default of -pause-poll
-	ownSuccess   = 4 * second // after its own successful call, a worker ignores a shared outage this long
+	ownSuccess   = 4 * second // how long after a successful call a worker ignores outages that others report
 	firstTrial   = 5 * second // the wait before the first non-idempotent trial call; later waits grow
 	longestTrial = 5 * time.Minute
-	opensAfter   = 3 // failed non-idempotent calls that open a breaker; idempotent calls need up to five
+	opensAfter   = 3 // this many failed non-idempotent calls open a breaker; idempotent ones take up to 5
 	maxFleet     = 20
-	maxReleases  = 7 // the highest delivery count at which a worker may abandon a message for another worker
+	maxReleases  = 7 // up to this delivery count, a worker may abandon a message so that another gets it
 )
 
 // endpoints returns a feature's own steps: an idempotent one, and non-idempotent ones with and without a health check.
@@ -175,7 +175,8 @@ func (s *simulation) scaleOut(st step) {
 		s.mu.Lock()
 		generation, down := r.generation, r.down
 		s.mu.Unlock()
-		if down { // another fault has stopped the worker and will restart it, so try again later
+		// If another fault has stopped the worker, that fault will also restart it. So stop it again in 30 seconds.
+		if down {
 			s.in(30*second, end)
 		}
 		s.endProcess(r, generation, st.Body, 2*faultPhase)
@@ -224,7 +225,8 @@ func (s *simulation) checkTrials() {
 	failed := map[string]map[string]bool{} // by worker: the tasks whose calls have failed
 	trials := 0
 	for _, v := range calls {
-		if v.step.idempotent { // failed trial calls of an idempotent step dead-letter no task, so no limit applies
+		// Check the number of trial calls only for a non-idempotent step, where a failed trial dead-letters its task.
+		if v.step.idempotent {
 			break
 		}
 		if failed[v.worker] == nil {
@@ -244,7 +246,8 @@ func (s *simulation) checkTrials() {
 		}
 		s.expect(checkTrials, trials <= allowed, "%s makes call %d at %s under the breaker that was shared at %s, want at most %d", v.worker, trials, clockTime(v.sent), clockTime(shared), allowed)
 	}
-	// A task may be dead-lettered without a call only if its worker was killed just after saving callStarted.
+	// Check the dead letters. Each needs a failed call, or an excuse such as a worker that was killed just after saving
+	// callStarted.
 	until = s.calm(fleet, from, until)
 	for _, e := range s.h.events {
 		if s.plan.Tasks[e.CorrelationID] != fleet || e.At.Before(from) || !e.At.Before(until) {
@@ -333,8 +336,8 @@ func (s *simulation) checkCredential() {
 			if v.did != isDown || v.sent.After(at) {
 				continue
 			}
-			// Only a rejection that may have opened the circuit breaker allows the other workers to postpone a task.
-			// After this many rejections of one worker, its breaker is already open.
+			// Only a rejection that may have opened the circuit breaker allows the other workers to postpone a task. A
+			// worker's breaker is open after two to five rejections, depending on its slots, so skip later ones.
 			if rejected[v.worker]++; rejected[v.worker] > max(min(s.plan.Slots, 5), 2) {
 				continue
 			}
@@ -383,8 +386,8 @@ func (s *simulation) checkHoarded() {
 	}
 }
 
-// checkHeld checks that the worker with the wrong credential keeps no message of a subscription locked for long.
-// That must hold even if the other workers have no task with which to find out that the downstream works.
+// checkHeld checks that the worker with the wrong credential keeps no message of a subscription locked for long. That
+// applies even if the other workers are idle, and so make no call that shows that the downstream works.
 func (s *simulation) checkHeld() {
 	const longest, afterJoin = 2 * time.Minute, time.Minute
 	o, from, until := s.ownOutage(wrongCredential)
@@ -401,7 +404,7 @@ func (s *simulation) checkHeld() {
 			continue
 		}
 		held := message.Latest(e.At, shared).Add(30 * second)
-		since := message.Latest(held, back.Add(30*second)) // the other workers have restarted by then
+		since := message.Latest(held, back.Add(30*second)) // allow 30 s for the other workers to restart
 		due := message.Latest(held.Add(longest), since.Add(afterJoin))
 		if shared.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(shared, due) || s.unhindered(wrongCredential, since, due).Before(due) {
 			continue

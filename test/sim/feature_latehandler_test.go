@@ -27,7 +27,8 @@ func init() {
 			}
 			at := c.time(time.Minute, 8*time.Minute)
 			c.deploy(deploysHandler, at)
-			// Delay a second type's handler only if a third type remains, because a worker without any handler exits.
+			// Also delay the handler of a task type that other features use. That needs at least three types: two are
+			// then late, and a worker without any handler exits.
 			if len(c.plan.Types) > 2 {
 				c.shareType(at, func(t *taskType) { t.Late = true })
 			}

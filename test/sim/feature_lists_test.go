@@ -12,9 +12,9 @@ import (
 
 const executionList = "execution-list"
 
-// checkListed checks that the API's execution list is current, even though the orchestrator stops reading the change
-// feed while no client reads the list. The list may be stale only if reading the feed has failed, and its field asOf
-// must then show its age. A stale or incomplete list must have a warning.
+// checkListed checks that the API's execution list is current. The orchestrator stops reading the change feed while no
+// client reads the list, so it must catch up on the next request. The list may be stale only if reading the feed has
+// failed, and its field asOf must then show its age. A stale or incomplete list must have a warning.
 const checkListed = "LISTED"
 
 const (
@@ -92,9 +92,9 @@ func (s *simulation) checkListAge(l listing) {
 	s.expect(checkListed, l.Warning != "" || l.requested.Sub(l.AsOf) <= 12*second, "the list of %s is as of %s, without a warning", clockTime(l.requested), clockTime(l.AsOf))
 }
 
-// checkListRows checks that the execution list reflects every write before its timestamp, AsOf. The check is looser if
-// the simulation injects Azure faults, because the list's last read may have been slow, and older executions may be
-// missing.
+// checkListRows checks that the execution list reflects every write before its timestamp, AsOf. If the simulation
+// injects Azure faults, the check allows two exceptions. The list may be up to longestFault behind, because its last
+// read may have been slow. It may also lack executions if it has a warning.
 func (s *simulation) checkListRows(l listing) {
 	lags := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Entity == "executions" })
 	// Skip the check after replica lag or a clock jump. Without a change feed, the list finds changes by their _ts, so

@@ -20,8 +20,8 @@ func init() {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				if !c.oneIn(3) {
 					t.Dormant = true
-					// Without a retry queue this sleep fails the task: a sleep then keeps its message locked, and is
-					// limited to an hour.
+					// Without a retry queue, a sleeping workflow keeps its message locked, and may sleep for at most an
+					// hour. This longer sleep then fails the task.
 					t.MayFail = t.MayFail || c.plan.has(noRetryQueue)
 					t.Program[c.insert(t, instruction{Op: opSleep, Wait: night + c.time(0, 5*time.Minute)})].Branch = false
 				}

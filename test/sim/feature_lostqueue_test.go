@@ -83,7 +83,8 @@ func (s *simulation) failOver(step) {
 	s.noteLoss("", failsOver)
 }
 
-// losses records when the queue last lost its messages, by the kind of fault. The key "" covers both kinds.
+// losses records when the queue last lost its messages. The key is the cause: recreatesQueue, failsOver, or "" for
+// either.
 type losses struct{ latest sync.Map }
 
 func (s *simulation) noteLoss(entity, how string) {

@@ -57,7 +57,9 @@ func (s *simulation) meddle(c *choice) {
 		if m := stateOf[meddler](s); body != nil {
 			m.edited = append(m.edited, task.ID)
 		}
-		s.operator.replayed[task.ID] = time.Now() // keeps the operator from applying the task's steps by hand
+		// Tell the simulated operator of this replay, so that it applies no step by hand while the replay may still
+		// run.
+		s.operator.replayed[task.ID] = time.Now()
 		s.actedOn(meddling, task.ID)
 		o := deadletter.ReplayOptions{NewKey: body == nil && c.oneIn(2), Body: body}
 		if m, err := l.Replay(o); err == nil && s.takesReplays() && !c.oneIn(3) {

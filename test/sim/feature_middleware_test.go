@@ -23,9 +23,8 @@ const (
 	rejectsForGood = "middleware: rejects the call"
 )
 
-// middlewareHabits lists the middleware's behaviours. Most fail a task only if they hit it callAttempts times.
-// The last two can do so sooner: waitsEarly leaves a slow call too little time, and rejectsForGood is a
-// permanent error.
+// middlewareHabits lists the middleware's behaviours. Most must occur callAttempts times before the task fails. The
+// last two can fail it sooner: waitsEarly leaves a slow call too little time, and rejectsForGood is a permanent error.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}
 
 const middleware = "middleware"
@@ -116,8 +115,8 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 	m.count(habit)
 	m.actedOn(middleware, task)
 	m.note(habit, task, step, 0)
-	// overstay is how long the middleware ignores its cancelled context. A worker stops waiting for it after 10
-	// seconds, and a stopping worker exits with an error after 10 more.
+	// overstay is how long the middleware ignores its cancelled context. It must be under 20 seconds: a worker stops
+	// waiting for the middleware after 10 seconds, and a stopping worker exits with an error after 10 more.
 	overstay := d * 3 / 4
 	if m.plan.has(shortLock) { // with a shorter message lock, the worker waits less long for middleware
 		overstay = d / 10

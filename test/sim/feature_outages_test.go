@@ -16,7 +16,8 @@ const (
 	longOutage  = "long-outage" // an outage past the tasks' deadline or, on an existing queue, their key window
 )
 
-const checkDeadline = "DEADLINE" // checkDeadline names the check that a task does not start once an outage has delayed it until its deadline.
+// checkDeadline names the check that a task does not start if an outage has delayed it past its deadline.
+const checkDeadline = "DEADLINE"
 
 // heldBackType is a task type that gets so many tasks during a long outage that its circuit breaker is sure to
 // open.
@@ -75,8 +76,8 @@ func (s *simulation) refusedBy(task string) (features []string) {
 	return features
 }
 
-// unstarted records the last deadline that the product reported for each task before the task's first downstream
-// request. Later reports are of no use, because an applied step extends the deadline.
+// unstarted records each task's deadline as last reported before the task's first downstream request. A later report
+// may show another deadline, because an applied step extends it.
 type unstarted struct{ deadlines map[string]time.Time }
 
 func (s *simulation) observeHeldBack(r taskReport) {

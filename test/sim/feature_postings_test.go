@@ -17,9 +17,9 @@ import (
 	"oneeffect/internal/deadletter"
 )
 
-// In the feature "postings", a projection rejects some events (postings to an account). The simulation then
-// duplicates, replays, resubmits and edits them. An edit may give an event another account or key, even those of a
-// different event. At the end an operator repairs every dead letter that allows it, and each event must have been
+// In the feature "postings", a projection rejects some events (postings to an account). The simulation then duplicates,
+// replays, resubmits and edits them. An edit may change an event's account or key, so that it can even collide with
+// another event. At the end an operator repairs every dead letter that can be repaired, and each event must have been
 // applied once.
 const (
 	bookkeeper    = "bookkeeper"
@@ -38,7 +38,7 @@ var (
 
 type postingsPlan struct {
 	Versioned bool
-	Originals []posting // event number n has the amount -n, which the projection rejects
+	Originals []posting // the events as first sent, with the amounts -1, -2, …, which the projection rejects
 }
 
 // books is the state of the feature "postings" during a simulation.
@@ -163,7 +163,7 @@ func (s *simulation) editPostings(st step) {
 	s.count(st.Kind)
 }
 
-// replayPosting replays a dead letter, with a new body unless that is nil, and does not remove the dead letter.
+// replayPosting replays a dead letter without removing it. If body is not nil, it replaces the message's body.
 func (s *simulation) replayPosting(ctx context.Context, l deadletter.Message, body []byte) error {
 	m, err := l.Replay(deadletter.ReplayOptions{Body: body})
 	if err != nil {

@@ -17,8 +17,8 @@ const continues = "continues"
 // The checks of workflow rounds. checkTrail and checkOnce already show that each round's step has exactly one
 // effect.
 const (
-	// After an effect in an earlier round, a task never reports the effect "none" or "compensated", and cannot be
-	// repaired.
+	// If a step was applied in an earlier round, the task must not report its effect as "none" or "compensated", and
+	// must not allow a repair.
 	checkEarlier = "EARLIER"
 	// Continue removes the signals that the function has received, and no others.
 	checkHandover = "HANDOVER"
@@ -71,9 +71,9 @@ func roundStart(program []instruction, n int) int {
 	return n
 }
 
-// journalName returns the name that the workflow function gives to the step or compensation of instruction n.
-// Different rounds use the same names on purpose. For example, the second charge of every round is named "charge:i",
-// where i is the index of the earliest instruction that is a round's second charge.
+// journalName returns the name that the workflow function gives to the step or compensation of instruction n. Different
+// rounds use the same names on purpose. For example, if instructions 0 and 3 are the charges of the first round, then
+// the first two charges of every round are named "charge:0" and "charge:3".
 func journalName(program []instruction, s vendorStep, n int) string {
 	uses := func(until int) (count int) {
 		for _, i := range program[roundStart(program, until) : until+1] {
@@ -138,8 +138,8 @@ func (s *simulation) earlierTrail(task string, run int) trail {
 	return nil
 }
 
-// receivedEarlier reports whether the workflow received the signal in a round that has since ended. For a malformed
-// signal, it is enough that such a round waited for the signal's name, and so may have ignored it.
+// receivedEarlier reports whether the workflow received the signal in a round that has since ended. A malformed signal
+// counts as received if such a round waited for its name, because the wait may have read and ignored it.
 func (s *simulation) receivedEarlier(versions []claimVersion, sent sentSignal) bool {
 	return slices.ContainsFunc(versions, func(v claimVersion) bool {
 		for n, outcome := range v.earlier {

@@ -112,7 +112,8 @@ func (v *vendor) readOutgoing() {
 			v.jumped += by
 		case e.Entity != outgoingQueue:
 		case e.Kind == "rule-reached" && !v.sent[e.Key]:
-			v.sent[e.Key] = false // a fault has hit the send, so the message may arrive much later
+			// A false entry marks a send that a fault has hit. Its message may arrive much later.
+			v.sent[e.Key] = false
 		case e.Kind == "enqueued" && !v.sent[e.Key]:
 			did := succeeds
 			if _, disturbed := v.sent[e.Key]; disturbed {

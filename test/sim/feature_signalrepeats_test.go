@@ -6,8 +6,8 @@ import "slices"
 // response.
 const signalRepeats = "signal-repeats"
 
-// checkRepeat checks that repeating an accepted signal with the same key succeeds. checkSignal checks that the
-// repeat is not stored again.
+// checkRepeat names the check that an accepted signal succeeds when it is sent again with the same key. Another check,
+// checkSignal, requires that it is stored only once.
 const checkRepeat = "REPEAT"
 
 const (
@@ -37,7 +37,7 @@ func init() {
 func (s *simulation) repeatSignal(n int, sent sentSignal) {
 	done, occasion := stateOf[signalRepeater](s).done, repeatsAfterEnd
 	if r := s.report(sent.Task); r.repairAllowed && s.plan.has(repairs) {
-		return // a repair may have superseded the signal
+		return // the task may have been repaired, and a repaired task ignores earlier signals
 	} else if !s.ended(r) {
 		occasion = repeatsNextRound
 		if c := s.h.claim(s.claimID(sent.Task)); c == nil || c.doc == nil || !slices.Contains(c.doc.earlier, sent.Value) {

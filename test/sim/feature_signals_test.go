@@ -207,8 +207,8 @@ func (s *simulation) signalAPI(sent sentSignal, value string) (status int, detai
 }
 
 // resendSignals sends again each signal that a running task has not accepted yet, as a webhook's sender would. After
-// the faults it also sends signals that were never tried. Those exist if inspection.shortened has removed their
-// requests while it minimises a failed simulation.
+// the faults, it also sends planned signals that were never sent. That is needed when a failing plan is minimised
+// (inspection.shortened), which may remove the step that sends a signal.
 func (s *simulation) resendSignals() {
 	for n, sent := range stateOf[signalSender](s).all() {
 		if s.report(sent.Task).status == "RUNNING" && sent.accepted.IsZero() && (sent.requests > 0 || s.ctx.Err() != nil) {

@@ -20,9 +20,9 @@ const (
 )
 
 const (
-	maxHops    = 5 // how often a task is passed to another worker, a second apart, before it backs off
+	maxHops    = 5 // a task is passed between workers this many times, once a second, and then backs off
 	handOnTime = 10 * second
-	missedTime = 45 * second // replaces handOnTime if the worker with the handler is busy or misses the message
+	missedTime = 45 * second // replaces handOnTime if the worker with the handler is busy, or others get the task
 	noticeTime = 15 * second // how long the API may take to learn of a new worker
 )
 
@@ -88,7 +88,7 @@ func (c *choice) splitTypes() {
 			c.script(c.plan.Specs[fmt.Sprint(splitTypes, n)], func(vendorStep, []mishap) []mishap { return []mishap{{Does: succeedsSlowly, Takes: 4 * second}} })
 		}
 	}
-	// Every worker gets the type "everywhere", because a worker without any handler exits.
+	// A worker without any handler exits, so add a task type, "everywhere", that all workers can handle.
 	only[splitTypes], c.plan.Types["everywhere"] = owner, &shared
 }
 
@@ -113,8 +113,8 @@ func (s *simulation) checkHandOn() {
 				}
 			}
 		}
-		// Allow more time if the worker with the handler is busy, or has missed the task each time it was passed on.
-		// Service Bus chooses the receiver, and among several workers it may keep giving that worker other messages.
+		// Allow more time if the worker with the handler is busy, or if every delivery of the task went to another
+		// worker. Service Bus chooses the receiver, and may keep giving the right worker other messages.
 		if planned[splitPlan](s.plan).Busy || hops > maxHops && crowded && s.plan.Workers > 2 {
 			due = e.At.Add(missedTime)
 		}

@@ -4,7 +4,8 @@ import "time"
 
 const gracefulStops = "graceful-stops"
 
-const checkStop = "STOP" // no task fails only because processes were shut down gracefully
+// checkStop names the check that no task fails only because processes were shut down gracefully.
+const checkStop = "STOP"
 
 func init() {
 	register(feature{

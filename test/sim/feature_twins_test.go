@@ -20,8 +20,8 @@ import (
 // each copy starts a task of its own. Afterwards, those tasks share one type and key, and so one address for signals.
 const twins = "twins"
 
-// checkTwins names the check that, of several tasks with the same type and key, one gets each signal (claim/C30),
-// and no second one consumes it (claim/C31).
+// checkTwins names the check of signals to several tasks with the same type and key. Each signal must reach one of the
+// tasks (claim/C30), and at most one task may consume it (claim/C31).
 const checkTwins = "TWINS"
 
 const (
@@ -31,8 +31,8 @@ const (
 	replaysTwins = "the dead letters of several tasks with one key are replayed"
 )
 
-// twinType is the task type of the feature "twins". Each of twinSubjects selects its handler. Once -type-from is set,
-// all those Subjects also give the same message type.
+// twinType is the task type of the feature "twins". Its handler runs for every Subject in twinSubjects. Once -type-from
+// is set, messages with those Subjects also have the same message type.
 const twinType = "twin"
 
 var twinSubjects = []string{"twin!", "twin!!", "twin!!!", "twin!!!!"}
@@ -57,10 +57,10 @@ type twinsPlan struct{ Programs map[string]twinProgram }
 type twinRequest struct {
 	name       string // the name that the twins share, which is also their messages' CorrelationId
 	key, value string
-	addressed  string // the claim id that the request's type and key give
+	addressed  string // the claim id derived from the signal's message type and key
 	from, to   time.Time
-	toAll      bool // the request named the type that all twins have with -type-from
-	unlisted   bool // the twin had never waited for a signal, so a search by key may not find its claim
+	toAll      bool // the signal used the message type that all twins share once -type-from is set
+	unlisted   bool // the twin had not yet waited for a signal, so the index of business keys may lack its claim
 	err        error
 }
 
@@ -126,8 +126,8 @@ func (c *choice) planTwins() {
 
 func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	program, former := planned[twinsPlan](s.plan).Programs[wf.ID]
-	// A twin that starts after -type-from was set has no planned program. Two in three such twins get no wait, so they
-	// finish at once, before the older twins.
+	// A twin that starts after -type-from was set has no planned program, so the last digit of its name decides. One
+	// name in three waits for a signal. The others finish at once, before the older twins.
 	if !former {
 		program.Waits = int(wf.Payload.For[len(wf.Payload.For)-1]) % 3 / 2
 	}
@@ -191,8 +191,8 @@ func (s *simulation) signalTwins(st step) {
 	}
 }
 
-// signalFirstTwin signals only the first of the tasks that share a key, by the message type that its Subject gives. It
-// does nothing once -type-from is set, which gives all those tasks the same type.
+// signalFirstTwin signals only the first twin, using the message type derived from that twin's Subject. It does nothing
+// once -type-from is set, because all twins then have the same message type.
 func (s *simulation) signalFirstTwin(st step) {
 	messageType := s.plan.typeOfSubject(twinSubjects[0])
 	c := s.h.claim(standalone.ClaimID(message.Tasks, messageType, s.plan.keyOf(st.Target)))
@@ -220,10 +220,11 @@ func (s *simulation) signalTwin(st step, messageType string, unlisted bool) {
 	requests.all = append(requests.all, r)
 }
 
-// twinState describes what became of one signal and of the tasks with its business key, according to their claims.
-// A "resend" is the task with the present id: its message was first handled after -type-from was set.
+// twinState describes what became of one signal and of the tasks with its business key, according to their claims. The
+// "resend" is the task whose message was first handled after -type-from was set. Its claim has the present id. The
+// "request" is the call of Worker.Signal.
 type twinState struct {
-	receivers []string  // the started claims that have ever had the signal
+	receivers []string  // the claims, except placeholders, that have ever stored the signal
 	consumers []string  // those of them whose workflow function got the signal
 	skipped   bool      // a workflow has skipped the signal
 	kept      bool      // a placeholder still has the signal at the end
@@ -231,8 +232,8 @@ type twinState struct {
 	running   bool      // a task with the signal's type and key was in progress throughout the request
 	stranded  bool      // a task is still unfinished at the end, although a resend has completed
 	restarted bool      // a task that had failed ran again, although a resend had completed
-	failedAt  time.Time // when a task first failed without having consumed the signal that it had
-	waiting   bool      // like running, and the task had already waited for a signal
+	failedAt  time.Time // when a task first failed with the signal still unread in its claim
+	waiting   bool      // a running task had already waited for a signal, but never got this one
 	abandoned bool      // a task was cancelled after its compensations had started
 }
 
@@ -258,8 +259,8 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			if v.id == present && v.doc.Status == "COMPLETED" && completed.IsZero() {
 				completed = c.at
 			}
-			// A failed task may still run again for a minute after the resend has completed, because its worker may
-			// have read the resend's claim just before the completion.
+			// Tolerate a failed task that runs again within a minute of the resend's completion. Its worker may have
+			// read the resend's claim just before the completion.
 			if old != nil && old.Status == "FAILED" && old.Workflow.Undoing == "" && v.doc.held() && !completed.IsZero() {
 				state.restarted = state.restarted || c.at.Sub(completed) > time.Minute && !planned[twinsPlan](s.plan).Programs[v.id].Undo
 			}
@@ -279,8 +280,8 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			}
 		}
 	}
-	// If a task with the present id exists, a twin that has never waited for a signal does not count as running. Once
-	// that task completes, it replaces the sleeping twin, which then reads no signal.
+	// If the resend has started, an older twin counts as running only if it has waited for a signal. A twin that is
+	// still sleeping is replaced when the resend completes, and never reads the signal.
 	_, replaced := running[present]
 	for id, is := range running {
 		state.running = state.running || is && (id == present || !replaced || waited[id])
@@ -297,7 +298,8 @@ func (d *document) hasSignal(value string) bool {
 }
 
 // useOf returns "signal" if the workflow has consumed the signal with this value, "ignored" if it has skipped it, and
-// otherwise "". All signals in this feature have the same name, so the journal lists them in the order of d.Signals.
+// otherwise "". All signals in this feature have the same name, so they are read in order: uses[i] is the journal entry
+// for d.Signals[i].
 func (d *document) useOf(value string) string {
 	uses := slices.DeleteFunc(slices.Clone(d.Workflow.Entries), func(e journalEntry) bool { return e.Kind != "signal" && e.Kind != "ignored" })
 	for i, e := range uses {

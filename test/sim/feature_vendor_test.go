@@ -109,8 +109,9 @@ func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 	return m
 }
 
-// failForRuns fails the last idempotent step of a task for about three runs. With a non-idempotent step, the
-// operator would have to wait and investigate after every failure, which would take most of the simulated time.
+// failForRuns fails the last idempotent step of a task for about three runs. It avoids non-idempotent steps, because
+// the operator would have to wait and investigate after each of their failures. That would take most of the simulated
+// time.
 func (c *choice) failForRuns(t *taskSpec) {
 	effects := slices.DeleteFunc(c.plan.formOf(t.ID).effects(c.plan, t), func(e plannedEffect) bool { return !e.step.idempotent || e.step.retried })
 	if t.Fixed || t.Compared || t.Slow || len(effects) == 0 || c.oneIn(2) {

@@ -34,8 +34,8 @@ const (
 	rejectedWithError    = `rejected: '.body.error != null'`
 )
 
-// reportsError reports whether the downstream's response with this status has the field "error". The field is set
-// so that the step's YAML condition classifies the response correctly.
+// reportsError reports whether the simulated downstream puts the field "error" in a response with this status. The
+// statuses are chosen to suit the step's YAML condition, which must classify the response correctly.
 func (s vendorStep) reportsError(status int) bool {
 	if s.condition == rejectedWithError {
 		return status == http.StatusPaymentRequired || status == http.StatusForbidden
@@ -182,7 +182,7 @@ type vendorRequest struct {
 	After string `json:"after,omitzero"`
 	Item  int    `json:"item,omitzero"`
 	Rev   int    `json:"rev,omitzero"`  // how often the payload was repaired
-	Name  string `json:"name,omitzero"` // the step's name, in a workflow or a compensation
+	Name  string `json:"name,omitzero"` // the step's name; set only by a workflow's step or a compensation
 }
 
 type vendorResult struct {

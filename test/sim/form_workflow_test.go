@@ -134,9 +134,9 @@ func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
 	return all
 }
 
-// workflowEnded reports whether a FAILED workflow has nothing left to run. Usually the failure's reason shows that.
-// But if a later replay's message was dead-lettered, the report has that dead letter's reason instead. The function
-// then relies on the verdict "inert", which means that there is nothing to replay.
+// workflowEnded reports whether a FAILED workflow has nothing left to run. Usually r.reason shows that. But if a
+// replay's message was dead-lettered, r.reason describes that dead letter instead of the workflow's failure. So the
+// verdict "inert", which means that there is nothing to replay, counts too.
 func workflowEnded(r taskReport) bool {
 	return r.effect == "compensated" || r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
 }
@@ -151,7 +151,8 @@ func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
 }
 
 func (o *advisedOperator) investigateCall(r taskReport, f *failureSeen, step string, n int) {
-	f.since = time.Now() // restart the operator's wait, because a lagging replica may show this failure again
+	// A lagging replica may show this failure again. Make the operator wait for replaySettle again in that case.
+	f.since = time.Now()
 	program := o.plan.Specs[r.id].Program
 	found := resolution{ref: effectID(r.id, step, n), blank: program != nil && program[n].Blank && program[n].Step.name == step}
 	if o.random.IntN(2) == 0 {

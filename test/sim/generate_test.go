@@ -20,7 +20,7 @@ type taskType struct {
 	SkipsBefore int           // for conditionalLists: the position at which to insert an extra step that is always skipped
 	Deadline    time.Duration // the deadline of a Go handler; 0: the default
 	FleetRate   rate          // the rate limit that all workers share; zero for none
-	Late        bool          // the handler is deployed only during the simulation
+	Late        bool          // workers lack the handler at first; it is deployed later in the simulation
 	Versioned   bool          // workers run two different versions of the handler
 	Renamed     bool          // this is the handler's second version, whose first step has another name
 	Own         bool          // only the feature that declared this type may create tasks of it
@@ -223,9 +223,10 @@ func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	}
 }
 
-// No plan may have both a type "go.invite" and a type "invite". A .NET message type also matches a handler by its
-// class name, the part after the last dot. So "invite" would handle a "go.invite" message until the handler
-// "go.invite" is deployed. The task's handler would then change, and no simulation rolls that deployment back.
+// No plan may have two task types such as "go.invite" and "invite". To support .NET message types, a worker also
+// matches a handler by the class name, the part after the last dot. So "invite" would handle a "go.invite" message
+// until the handler "go.invite" is deployed. The task's handler would then change, and no simulation rolls that
+// deployment back.
 func TestPlan_NoTypeIsTheClassNameOfAnother(t *testing.T) {
 	for n := range uint64(2000) {
 		types := planOf(n).Types

@@ -13,7 +13,7 @@ import (
 // acquisition is a write that acquired a claim. Its writer may not know that it succeeded.
 type acquisition struct {
 	by       string
-	until    time.Time // a read after this time belongs to a later attempt, and confirms nothing
+	until    time.Time // the deadline for readBack; a read after this time belongs to a later attempt
 	readBack bool      // the writer has read the claim since, and so knows that it succeeded
 	used     bool
 	excused  bool // a fault may have kept the writer from working on the task
@@ -57,17 +57,18 @@ func (i *inspection) disturbed(client, operation string) {
 	}
 }
 
-// deliveredAgain handles another delivery of a task to a worker that has acquired the task's claim and has not read it
-// since. The worker's next read would normally show that it knows of the acquisition. Now that read may belong to the
-// new delivery, so checkUsed must skip the acquisition.
+// deliveredAgain handles another delivery of a task to a worker that has acquired the claim but not read it back. The
+// worker's next read may be for the new delivery, and so does not show that the worker knows that it holds the claim.
+// checkUsed must therefore skip this acquisition.
 func (i *inspection) deliveredAgain(e *control.Event, id string) {
 	if s := i.claimOfTask(id); s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
 		s.acquisition.excused = true
 	}
 }
 
-// writeAbandoned records that a process has stopped waiting for a claim write that a fault delays. The write may
-// still acquire the claim after its delivery has ended, so a later read by that process confirms nothing.
+// writeAbandoned records that a process has stopped waiting for a claim write that a fault delays. The write may still
+// acquire the claim after the process has finished with the message. A later read by that process therefore does not
+// show that it knows that it holds the claim.
 func (i *inspection) writeAbandoned(e *control.Event) {
 	if e.Service == "cosmos" && e.Entity == "claims" && slices.Contains(claiming, e.Operation) {
 		s := i.claimOf(e.Key)
@@ -123,8 +124,8 @@ func (i *inspection) playerAction(e *control.Event) {
 	}
 }
 
-// A worker must not acquire a claim, read it back and then leave it unused (claim/C9). That is no violation if the
-// claim may have been acquired by a delayed write that the worker had already given up on.
+// A worker that acquires a claim and reads it back must then make a call or a write (claim/C9). The check must not
+// demand that if the acquisition may be a delayed write for which the worker had stopped waiting.
 func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) {
 	for _, abandoned := range []bool{false, true} {
 		i := newInspection(&history{witness: &witness{}})
@@ -146,7 +147,8 @@ func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) {
 	}
 }
 
-// A worker must use a claim that it has acquired and read back (claim/C9), unless the lease expired before that read.
+// A worker that acquires a claim and reads it back must then make a call or a write (claim/C9). The check must not
+// demand that if the lease expired before the read.
 func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) {
 	for after, want := range map[time.Duration]int{8 * second: 1, 10 * second: 0} {
 		i := newInspection(&history{witness: &witness{}})

@@ -118,7 +118,9 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 		i.violate("W2", "%s calls %s for %s with the key %q", c.client, c.name(), c.For, c.key)
 	}
 	remains := c.step.callTimeout()
-	if i.h.plan.has(middleware) { // middleware may have used up the call's timeout before the request
+	// A call must start early enough to time out within the key window. But a middleware may have used up the timeout
+	// before the request, so require no remaining time in that case.
+	if i.h.plan.has(middleware) {
 		remains = 0
 	}
 	if c.step.window > 0 && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > c.step.window-c.step.keyMargin(i.h.plan.typeOf(c.For).Form)-remains+2*second {
@@ -134,7 +136,7 @@ func (i *inspection) checkStepOrder(c *call, d *document) {
 			i.violate("C16", "%s makes step %s of %s, and the claim has %v pending", c.client, c.name(), c.For, d.Plan)
 		}
 	}
-	if c.Name != "" { // a workflow's step or a compensation has no fixed list of earlier steps
+	if c.Name != "" { // only workflow steps and compensations have a Name, and they have no fixed order to check
 		return
 	}
 	for _, earlier := range i.h.plan.typeOf(c.For).Steps {
@@ -173,9 +175,9 @@ func (i *inspection) checkSchedule(c *call) {
 	}
 }
 
-// vendorResponded counts the downstream's responses to polls and lookups for the statistics. It checks nothing:
-// a call that is wrongly repeated after such a response already fails the checks for at most one call (W1) and at
-// most one effect (ONE).
+// vendorResponded counts the downstream's responses to polls and lookups for the statistics. It checks nothing. If a
+// worker wrongly repeats a call after such a response, other checks fail: worker/W1 (at most one call) and ONE (at most
+// one effect).
 func (i *inspection) vendorResponded(e *control.Event) {
 	switch {
 	case strings.Contains(e.Path, "/operations/"):

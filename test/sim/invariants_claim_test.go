@@ -25,7 +25,7 @@ type claimSeen struct {
 	digest      string
 	acquisition *acquisition
 	stopped     bool     // a request to cancel the task has succeeded
-	authorised  bool     // one call is still allowed: the holder has not written since the cancel
+	authorised  bool     // the holder has not written since the cancel request, so it may still make one call
 	lastCall    string   // the step that was called after the cancel request
 	mustRun     int      // the run that a safe replay has started, which must make progress
 	acquiredIn  int      // the newest run in which the claim was acquired
@@ -51,7 +51,8 @@ func (i *inspection) claimOfTask(task string) *claimSeen {
 func (i *inspection) checkClaim(v version) {
 	if v.doc == nil {
 		seen := i.claimOf(v.id)
-		if !seen.doc.awaitsMessage() { // a claim that only holds signals is deleted after they were copied
+		// Only a placeholder claim may be deleted, after its signals were copied to the task's claim.
+		if !seen.doc.awaitsMessage() {
 			i.violate("C2", "claim %s was deleted", v.id)
 		}
 		seen.doc = nil
@@ -60,9 +61,9 @@ func (i *inspection) checkClaim(v version) {
 	s := i.claimOf(v.id)
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
-	// -type-from changes claim ids. A killed worker's delayed create can then add a second claim for a task, under the
-	// former id. In production "taskctl workers wait" prevents that, but the simulation omits it. So ignore such a
-	// leftover claim until a process writes to it.
+	// Setting -type-from changes claim ids. If a killed worker's create request arrives after that change, it adds a
+	// second claim for the task, under the former id. Ignore such a leftover claim until a process writes to it. In
+	// production, "taskctl workers wait" prevents this case, but the simulation omits that command.
 	if leftover := old == nil && i.gone(pod(next.Owner)) && i.claimIDs[next.task()] != ""; !leftover && !next.awaitsMessage() {
 		i.claimIDs[next.task()] = v.id
 		i.reportedEffect(old)
@@ -121,7 +122,8 @@ func (i *inspection) checkClaim(v version) {
 	case "FAILED":
 		s.failed[next.Failure.Reason] = true
 		s.fences[next.Fence] = append(s.fences[next.Fence], next.Failure.Reason)
-		// The reconciler fails the execution directly, so no TaskFailed event is expected.
+		// If the reconciler failed the claim, it also fails the execution, without a TaskFailed event. Record the event
+		// as seen, so that no check expects it.
 		if isOrchestrator(pod(next.Owner)) {
 			i.events.failures[fmt.Sprint(v.id, "/failed/", next.Fence)] = true
 		}
@@ -154,8 +156,8 @@ const (
 // runsTasks reports whether a process may hold claims.
 func runsTasks(client string) bool { return isWorker(client) || roleOf(client) == approver }
 
-// signalCount returns how many signals the claim has ever stored. The checks recognise a signal's write by an increase.
-// The writer's name would not show it, because workers also store signals, through Worker.Signal.
+// signalCount returns how many signals the claim has ever stored. If a write increases this count, the checks know that
+// it stored a signal. They cannot tell from the writer's name, because workers also store signals (Worker.Signal).
 func (d *document) signalCount() int { return d.Rounds.Removed + len(d.Signals) }
 
 // rests reports whether the claim belongs to a workflow that is waiting or has failed.
@@ -167,8 +169,8 @@ func (d *document) rests() bool {
 // must not change the claim's holder or progress.
 func (i *inspection) annotation(id string, old, next *document, by string) {
 	if old.Status == "FAILED" && next.Status == "FAILED" && next.Run == old.Run && next.Fence == old.Fence {
-		// This is a resolve, which stores the failed step's result. reportedEffect checks the claim afterwards
-		// (claim/C13).
+		// This is a resolve, which may add the failed step's result. inspection.reportedEffect checks that the claim
+		// still reports the right effect (claim/C13).
 		return
 	}
 	if next.short() != old.short() || len(next.Steps) != len(old.Steps) || len(next.Workflow.Entries) != len(old.Workflow.Entries) {
@@ -228,8 +230,8 @@ func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	if by != pod(old.Owner) {
 		i.violate("C4", "%s writes claim %s, which is %s's", by, id, old.Owner)
 	}
-	// Whenever a workflow makes progress, it resets Starts, the claim's count of attempts that may have been
-	// interrupted.
+	// Starts counts the attempts that may have been interrupted, so a release must decrement it. The exception is a
+	// workflow that has made progress, which resets Starts to 0.
 	progressed := next.Starts == 0 && (len(next.Workflow.Entries) > 0 || next.Workflow.Wait.Kind != "" || next.Rounds.Ended > 0)
 	if next.Released && next.Starts != old.Starts-1 && !progressed {
 		i.violate("C8", "%s releases claim %s without refunding its start: %s, was %s", by, id, next.short(), old.short())

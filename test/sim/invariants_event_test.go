@@ -82,8 +82,8 @@ func (i *inspection) message(e *control.Event) {
 	case "dead-lettered":
 		i.deadLettered(e, id)
 	case "duplicate-dropped":
-		// Duplicate detection may drop a retry message that was sent twice. But if it drops a retry because that has the
-		// original message's id, the task is lost.
+		// Duplicate detection may drop a retry message that was sent twice. But a retry must never reuse the original
+		// message's id: Service Bus would drop the retry, and the task would be lost.
 		if e.Entity == "tasks" && e.Client == "" && i.events.sent[e.Key] {
 			i.violate("S4", "the retry %s of %s is dropped as a duplicate of its original", e.Key, id)
 		}
@@ -256,7 +256,9 @@ func (i *inspection) mayDrop(e *control.Event, s *claimSeen) bool {
 	d, delivered := s.doc, i.events.delivered[handle(e)]
 	switch {
 	case i.events.resent[e.Key] && (d == nil || d.Status == "IN_PROGRESS" || s.changed > delivered):
-		return true // the reconciler has resent a task that is leased or waiting (worker/W3)
+		// The reconciler resent this message, but the task is already leased or waiting. The resent message need not
+		// wait in addition to the original (worker/W3).
+		return true
 	case d == nil:
 		return false
 	case d.Status == "CANCELLED", d.Status == "COMPLETED" && i.h.plan.has(existingQueue):
@@ -285,16 +287,16 @@ func (i *inspection) request(e *control.Event) {
 		i.claimRead(e)
 	}
 	if e.Entity == "claims" && e.Operation == "replace" && e.Status == http.StatusForbidden {
-		i.used(e.Key, e.Client) // the owner has tried to write
+		i.used(e.Key, e.Client) // even a write that gets 403 shows that the owner has worked on the claim
 	}
 	if e.Key == "~paused" && e.Operation == "read" && e.Status == 200 {
 		i.pauseRead(e.Client)
 	}
 }
 
-// A running worker must not raise a message's delivery count by abandoning it (worker/W3), unless an AMQP release
-// of that message has failed. Random simulations rarely reach that exception, because the message must arrive
-// between two receive calls.
+// A running worker must not raise a message's delivery count by abandoning it (worker/W3), unless an AMQP release of
+// that message has failed. This test scripts that case, because random simulations rarely reach it: the release happens
+// only if the message arrives between two receive calls.
 func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) {
 	for events, want := range map[string]int{
 		"delivered settled":                             1,

@@ -145,7 +145,7 @@ func (h *history) moments() []moment {
 		case m.call != nil:
 			return m.call.n
 		}
-		return -1 // an event precedes the commits and calls with its sequence number
+		return -1 // among moments with the same seq, the event comes first
 	}
 	slices.SortFunc(all, func(a, b moment) int {
 		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(place(a), place(b)))

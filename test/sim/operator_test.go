@@ -109,7 +109,7 @@ type advisedOperator struct {
 	failures  map[string]*failureSeen
 	confirmed map[string]resolution // the latest resolve of each task
 	replayed  map[string]time.Time  // when a replay of each task was last requested
-	doubted   time.Time             // when an action last failed in a way that may still take effect
+	doubted   time.Time             // when a request last failed with an unknown outcome
 
 	resolved      map[string]bool // the tasks for which the operator has requested a resolve
 	asserted      map[string]bool // the effects, by effectID, that the operator has asserted were not applied
@@ -134,9 +134,9 @@ type failureSeen struct {
 }
 
 // maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe to
-// replay, so without a limit its task type would get new messages for ever. If the type's circuit breaker is open,
-// workers would keep holding those messages back. While they do, a task of that type whose message was lost is listed
-// as overdue only after 24 hours. That is too late for the operator to resend it.
+// replay, so the operator would replay it for ever. With an open circuit breaker, workers would then always be holding
+// back messages of its type. In that state, a task of the same type whose message was lost is listed as overdue only
+// after 24 hours, too late for the operator to resend it.
 const maxBulkReplays = 12
 
 // round lets the operator inspect and handle every task once. It reports whether any task is unfinished.
@@ -178,8 +178,8 @@ func (o *advisedOperator) attend(id string) (unfinished bool) {
 	return !o.ended(r) && !o.dormant(r) && (r.status == "RUNNING" || !o.cancelledWith(id))
 }
 
-// resolving reports whether the operator has decided to resolve a task, but that resolve has not succeeded yet. A
-// replay could then repeat an effect that the operator has applied by hand.
+// resolving reports whether one of the operator's resolves has been requested but has not succeeded yet. The operator
+// may already have applied the step by hand, so a replay could repeat its effect.
 func (o *advisedOperator) resolving() bool {
 	for _, f := range o.failures {
 		if f.decided != nil {
@@ -208,7 +208,8 @@ const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
 func (o *advisedOperator) follow(r taskReport) {
-	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed or was not found
+	// On an existing queue, a task can have a dead letter although its claim has not failed or was not found.
+	if r.status != "FAILED" {
 		if r.verdict == "safe" || r.verdict == "outcome unknown" && r.run == 0 || r.verdict == "inert" && o.recovered.Load() {
 			o.replay(replaysSafe, r, replayChoice{})
 		}
@@ -241,8 +242,8 @@ func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) 
 	return o.act(action, r, func() bool { return o.console.replay(r, how) })
 }
 
-// act sends a replay or repair request. The product must accept it, unless the action goes against the product's
-// advice.
+// act sends a replay or repair request, and checks that the product accepts it. Only the replay of a task that has
+// nothing left to run (replaysEnded) may be rejected.
 func (o *advisedOperator) act(action string, r taskReport, request func() bool) bool {
 	o.replayed[r.id], o.refusal = time.Now(), ""
 	ok := request()
@@ -295,7 +296,8 @@ func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution
 	if f.decided = &found; ok {
 		f.decided, o.confirmed[r.id] = nil, found
 	} else if !found.all && found.step == "" {
-		// Name the failed step in the next resolve, as the error advises when the dead letter is from an earlier run.
+		// The resolve failed, perhaps because the dead letter is from an earlier run. The error for that case asks the
+		// operator to name the step, so the next resolve does.
 		f.decided.step = r.failedStep
 	}
 	o.did(action, r.id, ok)

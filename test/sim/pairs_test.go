@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// actedOn records that a simulation feature has affected tasks, for the statistics of which features meet in one
-// task. It ignores ids that are not tasks. A feature need not call actedOn for the Target of its step, or for a
+// actedOn records that a simulation feature has affected tasks, to count which pairs of features were tested on the
+// same task. It ignores ids that are not tasks. A feature need not call actedOn for the Target of its step, or for a
 // task that its fault rule hits: both are recorded automatically.
 func (s *simulation) actedOn(feature string, tasks ...string) {
 	s.records.Lock()
@@ -72,8 +72,8 @@ func (s *simulation) pairs() (pairs []string) {
 	return slices.Compact(pairs)
 }
 
-// possiblePairs returns the pairs of features that can affect the same task. For example, goLists and workflows are
-// no such pair, because a task has only one handler.
+// possiblePairs returns the pairs of features that can affect the same task. For example, the features goLists and
+// workflows cannot: each gives its tasks a different kind of handler, and a task has only one.
 func possiblePairs() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {

@@ -66,8 +66,8 @@ func (pl *player) reportProblem(text string) {
 // was still running at shutdown.
 func (pl *player) exited(err error) {
 	const abandoned = "middleware or handlers are still running: context deadline exceeded"
-	// After it stops waiting for middleware, a worker may take this long to record its circuit breakers and its
-	// exit.
+	// The middleware may return after the worker has given up on it, but before the worker exits. In between, the
+	// worker takes up to this long to record its circuit breakers and its shutdown.
 	const lastWrites = 4 * time.Second
 	ended := pl.overstayedAt.Load()
 	if err.Error() != abandoned || pl.overstaying.Load() == 0 && (ended == nil || time.Since(*ended) > lastWrites) {
@@ -146,7 +146,7 @@ func (pl *player) playSteps(do func(step)) {
 		next := pl.agenda[0]
 		pl.mu.Unlock()
 		if wait := time.Until(pl.start.Add(next.at)); wait > 0 {
-			time.Sleep(min(wait, second)) // an earlier action may be scheduled meanwhile
+			time.Sleep(min(wait, second)) // check every second, because an earlier action may be added meanwhile
 			continue
 		}
 		pl.mu.Lock()

@@ -102,7 +102,9 @@ func TestProject_EveryFormatCostsOneReadAndOneBatch(t *testing.T) {
 			w.run(service, nil)
 			w.produce(ordersQueue, foreign(format, "Credit", "1"), foreign(format, "Debit", "1"), foreign(format, "Credit", "1"))
 			w.drain(ordersQueue)
-			time.Sleep(5 * time.Second) // let the worker's one-time write for a new message type finish
+			// The worker records each new message type in Cosmos DB once. Wait for that write, so that it is not
+			// counted.
+			time.Sleep(5 * time.Second)
 			from := w.hub.Last()
 			w.produce(ordersQueue, foreign(format, "Credit", "2"))
 			w.drain(ordersQueue)
@@ -210,7 +212,8 @@ func TestStandalone_KeyFuncAndRawBytes(t *testing.T) {
 	})
 }
 
-// An event that waits for a missing item does not occupy a concurrent handler (projector/P3).
+// A reservation that arrives before its item's first stock count waits without occupying a slot (projector/P3). So the
+// stock count is not stuck behind the reservations.
 func TestProjector_WaitingEventsBlockNoOthers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")

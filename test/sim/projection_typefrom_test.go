@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// A projection rejects an event twice. The workers then get -type-from, which changes the event's key, but the two
-// dead letters keep the old key. Of the event, its duplicates and its edited replays, only one is applied
-// (receipt/R12, receipt/R13).
+// A projection rejects an event twice. Then -type-from is set, which changes the event's key, but the two dead letters
+// keep the old key. The test then sends duplicates and repairs in various orders. Only one version of it may be
+// applied (receipt/R12, receipt/R13).
 func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
 	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {
@@ -82,9 +82,9 @@ func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	}
 }
 
-// An event is dead-lettered, and then -type-from is set, which changes the event's receipt key. A worker derives the
-// new key from the repaired body, so that key is wrong if the repair changes the event's type. Even so, the event
-// and its repair must not both be applied (receipt/R13).
+// An event is dead-lettered. Then -type-from is set, so its receipt key now depends on its type. A repair changes that
+// type from "debit" to "credit". A worker sees only the repaired body, and so derives another key than for a resend of
+// the event. Even so, the event and its repair must not both be applied (receipt/R13).
 func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) {
 	overdraft, deposit, edit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}, posting{For: "1", Account: "a", Cents: 4}
 	for name, test := range map[string]struct {

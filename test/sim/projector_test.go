@@ -71,8 +71,9 @@ func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) {
 		w.publish("other-content", reserve(10, 4))
 		w.settledAs("other-content", "dead-lettered")
 		w.wantStock(97, 10)
-		// Each of the three new keys costs one batch. Each of the two repeated keys costs a rejected batch, because
-		// on a message's first delivery the projector has no reason to look for an existing receipt.
+		// Each of the three new keys costs one batch. Each of the two repeated keys costs a batch that fails, because
+		// its receipt exists. On a message's first delivery, the projector sends the batch without looking for a
+		// receipt.
 		w.wantCount(3, "a batch is applied", request("projector-1", "inventory", "batch", http.StatusOK))
 		w.wantCount(2, "a batch is rejected", request("projector-1", "inventory", "batch", http.StatusMultiStatus))
 	})

@@ -21,7 +21,7 @@ const (
 // adviceWatch is the state of checkAdvice. Only the operator's goroutine uses it.
 type adviceWatch struct {
 	mistyped map[string]resolution // the correct result of each task that was resolved with a wrong value
-	stranded map[string]taskReport // stranded has, for each task, the first report of its current wait for a worker with a matching handler.
+	stranded map[string]taskReport // for each task, the report at which its wait for a matching handler version began
 	followed map[int]taskReport    // for each rejected signal, the failed run that the operator then replayed
 }
 
@@ -118,7 +118,7 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 			o.expect(checkAdvice, consumed || called || sent.superseded, "%s was replayed and %s sent again, as its 409 advised, but it fails in the same way (%s)", r.id, sent.Value, r.reason)
 		case !followed && sent.accepted.IsZero() && strings.Contains(sent.refusal, replayThenSend) && !o.signal(n):
 			if !strings.Contains(stateOf[signalSender](o.simulation).all()[n].refusal, replayThenSend) {
-				continue // the advice was for an earlier failure
+				continue // the new rejection no longer advises a replay: that advice was for an earlier failure
 			}
 			if o.replay(signalsAgain, r, replayChoice{}) {
 				w.followed[n] = r
@@ -137,18 +137,18 @@ func (s *simulation) observeStranded(r taskReport) {
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
 		return // Versioned task types are exempt: they rename a step without Patched, so their tasks may have to wait.
 	}
-	// The time limit below counts from the report in w.stranded, so storing r restarts it. The limit runs only while
-	// the task needs a different handler version. A workflow with nothing left to run is exempt, because the operator
-	// replays it only once, possibly before all workers have the new code.
+	// A task may wait at most 20 minutes for a different handler version, counted from its report in w.stranded.
+	// Restart that time if the task is not waiting for one. Also restart it if the task has nothing left to run,
+	// because the operator replays such a task only once, possibly before all workers have the new code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
 		w.stranded[r.id] = r
 	}
-	// If the task's message was lost, no worker can continue the task until it is resent.
+	// Also restart the time if the task's message was lost, because no worker can continue until it is resent.
 	if v := s.claimsOf(r.id); len(v) > 0 && s.lostSince(v[len(v)-1].at, "") {
 		w.stranded[r.id] = r
 	}
 	first := w.stranded[r.id]
-	// A failed task counts only once it has been replayed and has failed again.
+	// The time limit applies to a failed task only once it has been replayed and has failed again.
 	tried := r.waiting == "handler-changed" || r.status == "FAILED" && r.run > first.run
 	s.expect(checkAdvice, !tried || r.at.Sub(first.at) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
 }

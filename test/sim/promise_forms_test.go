@@ -65,8 +65,8 @@ func (c *choice) sameSteps() {
 	for _, form := range allForms {
 		declared, item := &taskType{Form: form, Steps: steps, Own: true}, 0
 		switch form {
-		// Give only the last step a compensation. No later step can fail, so it never runs, and the result equals
-		// that of the other forms.
+		// Give only the last step a compensation. A compensation runs when a later step fails, so this one never runs,
+		// and cannot make the result differ from that of the other forms.
 		case conditionalLists:
 			declared.Undo, declared.SkipsBefore = append(make([]vendorStep, len(steps)-1), refundStep), c.IntN(len(steps)+1)
 		case workflows:

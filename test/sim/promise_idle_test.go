@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// checkIdle names the check of idleUntil, the time until which the reconciler skips an execution. That field may be set
-// only for a wait that the claim has recorded. A signal must clear the field, so that the reconciler resends the task
-// if the wake-up is lost. checkFinishes checks that resend.
+// checkIdle names the check of an execution's field idleUntil. The reconciler skips the execution until that time. The
+// field may be set only for a wait that the claim has recorded. A signal must clear the field, so that the reconciler
+// resends the task if the wake-up is lost. The resend itself is covered by checkFinishes.
 const checkIdle = "IDLE"
 
 func init() {
@@ -17,7 +17,7 @@ func init() {
 
 func (s *simulation) checkIdleTimes() {
 	waitEnds, runs := map[string]time.Time{}, map[string]int{}
-	// The first map has the executions that are idle. The second maps each signal's outbox entry to its execution.
+	// idle is the set of idle executions. signalled maps the id of a signal's outbox entry to its execution.
 	idle, signalled := map[string]bool{}, map[string]string{}
 	for _, c := range s.h.commits {
 		for _, v := range c.versions {

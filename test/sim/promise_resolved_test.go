@@ -16,9 +16,9 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// checkResolved concerns a step that an operator has resolved and a worker has then compensated. No worker can
-// verify the operator's result, so the compensation may have undone nothing.
-// The product's advice must name such a step, and a bulk discard must skip its task.
+// checkResolved names the check for a step that an operator has resolved and a worker has then compensated. The
+// compensation relies on the operator's result, which no worker can verify, so it may have undone nothing. The
+// product's advice must name such a step, and a bulk discard must skip its task.
 const checkResolved = "RESOLVED"
 
 const (
@@ -62,7 +62,8 @@ func (c *choice) losesFirstResponse(t *taskSpec) {
 	c.plan.Scripts[effectID(t.ID, mailStep.name, 0)] = []mishap{{Does: breaksAfter}}
 }
 
-// unverifiedSteps returns the resolved steps that a worker has compensated.
+// unverifiedSteps returns the steps that an operator has resolved and a worker has then compensated. No worker can
+// verify that such a compensation undid anything (see checkResolved).
 func (r taskReport) unverifiedSteps() (steps []client.WorkflowEntry) {
 	resolved := func(e client.WorkflowEntry) bool { return e.Resolution.Run > 0 }
 	for _, step := range r.journal {

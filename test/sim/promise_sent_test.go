@@ -9,7 +9,9 @@ import (
 	"oneeffect/internal/journal"
 )
 
-const checkSent = "SENT" // the key that a claim shows for an applied step has reached the downstream (claim/C25)
+// checkSent checks that the downstream really received the idempotency key that a claim records for an applied step
+// (claim/C25).
+const checkSent = "SENT"
 
 func init() {
 	register(feature{

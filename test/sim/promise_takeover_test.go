@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-const checkTakeover = "TAKEOVER" // a takeover happens within the documented time, whatever else writes the claim
+// checkTakeover checks that a takeover happens within takeoverTime, even if other processes write to the claim.
+const checkTakeover = "TAKEOVER"
 
 // takeoverTime is the documented maximum time from the expiry of a lease to the takeover.
 const takeoverTime = 7 * second

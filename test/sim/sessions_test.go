@@ -56,7 +56,7 @@ func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) {
 func TestSessions_ReplayedDeadLetterIsStale(t *testing.T) {
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
-		w.publish("ten", reserve(10, 3)) // this reservation precedes the SKU's first stock count
+		w.publish("ten", reserve(10, 3)) // dead-lettered, because the SKU has no stock count yet
 		w.publish("opening", opening)
 		w.publish("eleven", reserve(11, 5))
 		w.settledAs("ten", "dead-lettered")

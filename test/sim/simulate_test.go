@@ -48,8 +48,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// simulateInProcesses runs the simulations in one process per CPU, because a single simulation mostly runs one
-// goroutine at a time.
+// simulateInProcesses spreads the simulations over one process per CPU. A single simulation mostly runs one goroutine
+// at a time, so it would leave the other CPUs idle.
 func simulateInProcesses() int {
 	start := time.Now()
 	fmt.Printf("sim: playing from seed %d (again: make sim SEEDS=%d FIRST=%[1]d)\n", *first, max(*seeds, 1))
@@ -125,7 +125,8 @@ func TestHistories(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a simulation allocates about 100 MB and retains little
+	// Collect garbage less often, to save time: a simulation allocates about 100 MB but retains little.
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	total := newTally()
 	start := time.Now()
 	shares := 1

@@ -31,9 +31,9 @@ type simulation struct {
 
 	records   sync.Mutex // guards the field checked and the fields below; never held while waiting
 	submitted map[string]bool
-	closed    map[string]bool       // tasks that are not read again, because their claims may expire
+	closed    map[string]bool       // tasks whose reports are final, because their claims may expire during a long sleep
 	reports   map[string]taskReport // the latest report of each task and fan-out
-	cancelled map[string]time.Time  // by task or fan-out: since when it counts as cancelled
+	cancelled map[string]time.Time  // by task or fan-out: the time of its first successful cancel request
 	acted     map[string][]string   // by task: the features that have affected it
 }
 
@@ -89,7 +89,9 @@ func (s *simulation) play(pl *player) {
 	s.each(func(f *feature) func(*simulation) { return f.atRest })
 	s.each(func(f *feature) func(*simulation) { return f.epilogue })
 	synctest.Wait()
-	s.vendor.entries("") // records the last wf.Send messages as effects, which must happen in virtual time
+	// Call entries for its side effect: it records the last messages of wf.Send as effects. That must happen here,
+	// while the test still runs in virtual time.
+	s.vendor.entries("")
 	s.finish()
 	if err := s.vendor.server.Close(); err != nil {
 		s.reportProblem(err.Error())
@@ -181,7 +183,8 @@ func (s *simulation) tasks() (all []*taskSpec) {
 	return all
 }
 
-// claimID returns the id of a task's claim. On an existing queue it is known once the claim exists.
+// claimID returns the id of a task's claim. On an existing queue, it returns the id that a worker has used. Until a
+// claim exists, it derives an id from the task's type and key.
 func (s *simulation) claimID(task string) string {
 	if s.plan.has(existingQueue) {
 		return cmp.Or(s.h.claimOfTask(task), standalone.ClaimID(message.Tasks, s.plan.Tasks[task], task))

@@ -29,8 +29,9 @@ func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) {
 	})
 }
 
-// Another tool resubmits a message that Service Bus itself dead-lettered, so the message does not name its claim.
-// If its key depends on the MessageId, it runs only once an operator asserts that nothing was applied (claim/C22).
+// Another tool resubmits a message that Service Bus itself dead-lettered, so the message does not name its claim. If
+// the business key comes from the MessageId, which the tool may have changed, the claim cannot be found. The task then
+// does not run until an operator asserts that nothing was applied (claim/C22).
 func TestStandaloneResubmit_OfAnUnmarkedDeadLetterNeedsAKnownKey(t *testing.T) {
 	for key, runs := range map[string]bool{".messageId": false, ".body.for": true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {

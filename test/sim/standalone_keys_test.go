@@ -44,12 +44,12 @@ func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
 				t.Errorf("%s is %s", key, c.Status)
 			}
 		}
-		w.wantLedger("/customers", 6, 4) // one call was rejected, and one throttled
+		w.wantLedger("/customers", 6, 4) // six calls had four effects: one call was rejected, and one throttled
 	})
 }
 
-// A task has an old claim from before -type-from was set. Once a resent message has completed the task under its new
-// claim id, the old claim must not be continued (worker/W8).
+// A task fails. Then -type-from is set, which gives the task a new claim id, and a resent message completes it under
+// that id. Replaying the earlier dead letters must not continue the old claim (worker/W8).
 func TestTypeFrom_CorrectionRepeatsNoTaskThatAResendHasCompleted(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		_, stop := w.standaloneWorker("worker-1", ordersQueue, "-type=customer.create")

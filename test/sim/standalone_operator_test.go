@@ -80,7 +80,8 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) {
 		w.drain(ordersQueue)
 		stop()
 		w.hub.Jump(standalone.MaxAge + time.Hour)
-		// The new worker declares another request for the step "letter". That is allowed, because the step gets resolved.
+		// The new worker's handler changes the request of the step "letter". That does not block the task, because the
+		// operator resolves that step, so it is not called again.
 		w.ordersWorker("worker-2", strings.Replace(letterThenCustomer, `/letters"`, `/letters", json: "{to: .payload.for}"`, 1))
 
 		found := claim.ResolveRequest{Ref: "tray/7"}

@@ -104,7 +104,7 @@ func TestStandaloneRepair_KeepsTheKey(t *testing.T) {
 
 // Another tool resubmits a task with a repaired payload (claim/C20), and Service Bus dead-letters that message at
 // MaxDeliveryCount. Unlike a worker, Service Bus does not update the message's run number, so the dead letter still
-// names the run before the repair. It must be safe to replay anyway, and have one effect.
+// names the run before the repair. Its verdict must be "safe" anyway, and replaying it must cause exactly one effect.
 func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
@@ -163,8 +163,8 @@ func TestStandaloneRepair_OfAnEventThatAProjectionRejected(t *testing.T) {
 	})
 }
 
-// A producer's corrected resend conflicts with the claim. Replaying it with a new key repairs the task
-// (claim/C20, claim/C21).
+// After a task has failed, its producer sends it again with a corrected payload. That message conflicts with the claim
+// and is dead-lettered. Replaying it with a new idempotency key repairs the task (claim/C20, claim/C21).
 func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)

@@ -86,7 +86,8 @@ func (s *simulation) drainMessages() {
 	}
 }
 
-// replayQueued reports whether a failed task has an unsettled message that may be its replay. There are three cases:
+// replayQueued reports whether a failed task has an unsettled message that may be its replay. A task can still be
+// failed after its replay was sent, in three cases:
 //   - In a session, the replay waits behind another task's retry.
 //   - taskctl has failed the claim itself, and sent the replay right afterwards.
 //   - An open circuit breaker has postponed the replay, and the claim stays FAILED meanwhile.

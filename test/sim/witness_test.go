@@ -71,7 +71,7 @@ type document struct {
 		Payload        string
 	} `json:"rounds"`
 	Signals []struct{ Value string } `json:"signals"`
-	Carrier *struct{}                `json:"carrier"` // set only on an existing queue
+	Carrier *struct{}                `json:"carrier"` // set on an existing queue once a wake-up continues the workflow
 
 	earlier trail // the outcomes that the workflow saw in its earlier rounds; see readRound
 
@@ -204,8 +204,8 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 					w.decodeErrors = append(w.decodeErrors, err.Error())
 				}
 			}
-			// If a task gets a second claim, claimIDs switches to it only at its second write. Its creation alone may
-			// be a killed worker's delayed write, which leaves a claim that no process uses.
+			// If a task gets a second claim, switch claimIDs to that claim only when it is written again. Its creation
+			// proves nothing: that may be the delayed write of a killed worker, and then no process uses the claim.
 			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] && !seen.doc.awaitsMessage() {
 				w.claimIDs[task] = v.ID
 			}
@@ -287,9 +287,8 @@ func (w *witness) called(c call) (ended, refused func()) {
 	return update(func(c *call) { c.ended = time.Now() }), update(func(c *call) { c.refused = true })
 }
 
-// task returns the id of the claim's task. In standalone mode, a simulated task's id is its message's key. For any
-// other claim it is the claim's own id. The tasks of the feature "twins" also use the claim's id, because several of
-// them share a key.
+// task returns the id of the claim's task. That is normally the claim's own id, but in standalone mode it is the
+// message's key. The tasks of the feature "twins" always use the claim's id, because several of them share a key.
 func (d *document) task() string {
 	if d.Origin == nil || d.Origin.Consumer != message.Tasks || d.TaskType == twinType {
 		return d.ID

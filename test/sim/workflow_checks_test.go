@@ -12,7 +12,7 @@ import (
 // The checks of workflows.
 const (
 	checkTrail    = "TRAIL"    // each rerun of a workflow function sees the same step outcomes, which match what happened
-	checkRejected = "REJECTED" // RunStep returns an error only for a final rejection, when no call's outcome is unknown
+	checkRejected = "REJECTED" // RunStep fails only if the step was finally rejected and certainly not applied
 	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
 	checkEffect   = "EFFECT"   // the effect that a finished run reports agrees with what the downstream applied
 	checkTimer    = "TIMER"    // no sleep or timeout ends early
@@ -94,8 +94,8 @@ func (r *workflowRecord) checkRequests() {
 		what := fmt.Sprintf("%s calls %s after %v", r.id, request.step, seen)
 		for n, outcome := range seen {
 			i := r.program[n]
-			// A request may list a step that is guarded by Patched as skipped, although the step has an effect in the
-			// end. A later replay can still run the step, if the step after it was not applied.
+			// A step that is guarded by Patched may be skipped now and still be applied later: a replay can run it if
+			// the step after it was not applied. open is true if that may still happen after this request.
 			open := i.Patch && !undoes && k < len(r.requests)-1
 			r.expect(checkTrail, i.Patch || n >= len(r.trail) || outcome == r.trail[n], "%s, but an earlier run saw %v", what, r.trail)
 			switch {
@@ -196,9 +196,9 @@ func (c claimVersion) copiesOf(s sentSignal) (n int) {
 	return n
 }
 
-// due returns the time by which a signal must be stored in its claim. Normally that is when the signal was accepted.
-// With faults of Azure, the outbox relay gets time to run after the faults. If the signal was in fact stored
-// earlier, that time is returned.
+// due returns the time from which the checks expect a signal to be in its claim. Normally that is when the signal was
+// accepted. If the plan has Azure faults, it is no sooner than their end plus time for the outbox relay. The result is
+// never later than the time at which the signal was actually stored.
 func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
 	if at = s.accepted; r.plan.causes(azureFails) {
 		at = message.Latest(at, r.start.Add(faultPhase+r.pace.relayAge+4*r.pace.relayPeriod))
@@ -278,8 +278,7 @@ func (c claimVersion) finished(step string) bool {
 // checkEnd requires that a workflow has completed, or has failed and undone what it can.
 func (r *workflowRecord) checkEnd() {
 	report, last := r.report(r.id), len(r.program)-1
-	// The status is tested too, because a bulk cancel may reach tasks that the simulation has not recorded as
-	// cancelled.
+	// cancelledWith is not enough: a bulk cancel may reach tasks that the simulation has not recorded as cancelled.
 	if r.cancelledWith(r.id) || report.status == "CANCELLED" || !r.ended(report) {
 		return
 	}

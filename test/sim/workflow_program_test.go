@@ -39,7 +39,7 @@ type instruction struct {
 	Branch   bool // the previous instruction's outcome decides whether this instruction runs
 	Added    bool // an extra instruction, ignored when the workflow is compared with other kinds of handler
 	Patch    bool // only a later release has this instruction, guarded by wf.Patched
-	Lead     int  // if Patch is set: Patched is called this many instructions earlier
+	Lead     int  // if Patch is set, wf.Patched is called this many instructions before this instruction
 	Signal   string
 	AnyOf    []string // if set, the wait is a WaitForAny for these names, which include Signal
 	Wait     time.Duration

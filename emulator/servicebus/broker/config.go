@@ -54,7 +54,7 @@ type QueueConfig struct {
 	AutoDelete time.Duration // idle time before the queue is deleted; 0 means never
 	Status     Status
 	MaxMessage int   // maximum bytes per message or batch; defaults to the constant MaxMessage
-	MaxSize    int64 // maximum total bytes; default MaxEntity
+	MaxSize    int64 // maximum total bytes of stored messages; defaults to the constant MaxEntity
 
 	// Description is opaque data that the protocol layer stores with the entity.
 	Description any

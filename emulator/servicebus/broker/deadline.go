@@ -2,16 +2,15 @@ package broker
 
 import "time"
 
-// deadline is the position of an entry or session in the queue's deadline heap, or -1 if it has no
-// deadline.
+// deadline is the index of a message or session in the queue's deadline heap. It is -1 if no deadline is set.
 type deadline struct{ index int }
 
 // timed is an *entry or a *session.
 type timed interface{ due() *deadline }
 
-// deadlines is a min-heap of messages and sessions, ordered by deadline. The constant fan is the number of children
-// per node. Each node stores its time inline, so the times that are compared are adjacent in memory. This matters
-// in a long queue.
+// deadlines is a min-heap of messages and sessions, ordered by deadline. The constant fan is the number of children per
+// node. Each node stores its time inline, so the times that are compared are adjacent in memory. That makes the heap of
+// a long queue faster.
 type deadlines []dated
 
 type dated struct {

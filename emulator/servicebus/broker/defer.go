@@ -15,8 +15,8 @@ func (q *Queue) shelve(e *entry) {
 	}
 }
 
-// ReceiveDeferred atomically receives deferred messages by sequence number, locking or removing them according to
-// mode. Locked messages stay deferred until a settlement removes them.
+// ReceiveDeferred atomically receives deferred messages by sequence number, locking or removing them according to mode.
+// If such a message is abandoned or its lock expires, it is deferred again instead of becoming available.
 func (q *Queue) ReceiveDeferred(client string, mode Mode, numbers ...int64) ([]*Delivery, error) {
 	now := q.begin()
 	defer q.end()

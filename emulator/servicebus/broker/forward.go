@@ -156,8 +156,8 @@ func (q *Queue) keep(e *entry) {
 	q.serve()
 }
 
-// checkForwarding returns an error for each entity whose forwarding destination does not exist. It skips the given
-// entities, which were restored from disk, because their destinations may have been deleted since they were created.
+// checkForwarding returns an error for each entity whose forwarding destination does not exist. It skips the entities
+// in the map "known", which were restored from disk: a destination may have been deleted before the restart.
 func (n *Namespace) checkForwarding(known map[string]bool) error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

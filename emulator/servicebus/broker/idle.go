@@ -50,19 +50,20 @@ func (q *Queue) lastUse() time.Time {
 // considers scheduled messages, and activity in dead-letter queues or subscriptions.
 func (q *Queue) idle() bool {
 	q.mu.Lock()
-	defer q.endInner() // unlocks q.mu, and schedules the queue's next wake-up by the timer goroutine
+	defer q.endInner() // registers the queue's next deadline with the timer goroutine, and unlocks q.mu
 	at := q.idleAt()
 	return !at.IsZero() && !at.After(q.hub.Now())
 }
 
 // use resets the queue's idle time for AutoDelete. It is for activity that is not an operation on the queue itself,
-// such as a rule change. The caller has called Namespace.enter, so that changes are persisted atomically.
+// such as a rule change. The caller must have started an atomic journal operation with Namespace.enter.
 func (q *Queue) use() {
 	q.used = q.beginInner()
 	q.endInner()
 }
 
-// wind registers a new queue's AutoDelete deadline with the background timer goroutine.
+// wind registers a new queue's AutoDelete deadline with the background timer goroutine. endInner does the registering,
+// and unlocks q.mu.
 func (q *Queue) wind() {
 	q.mu.Lock()
 	q.endInner()
@@ -102,8 +103,8 @@ func (n *Namespace) reap(q *Queue) {
 	}
 }
 
-// discardIdle discards the queue if it is still idle, and reports whether it did. The argument is the time of the
-// last activity in its dead-letter queues or subscriptions. A discarded queue rejects later sends.
+// discardIdle discards the queue if it is still idle, and reports whether it did. A discarded queue rejects later
+// sends. The parameter "used" is the time of the last activity in the entity's dead-letter queues or subscriptions.
 func (q *Queue) discardIdle(used time.Time) bool {
 	now := q.beginInner()
 	defer q.endInner()

@@ -198,8 +198,8 @@ func (q *Queue) Settle(t Token, s Settlement) error {
 	return nil
 }
 
-// outgrown reports whether a message's properties exceed MaxHeader. The limit does not apply in a
-// dead-letter queue, because the message cannot be moved elsewhere.
+// outgrown reports whether a message's properties exceed MaxHeader, which is a reason to dead-letter it. It returns
+// false for a message that is already in a dead-letter queue.
 func (q *Queue) outgrown(e *entry) bool {
 	size := e.message.HeaderSize
 	for name, value := range e.changes {

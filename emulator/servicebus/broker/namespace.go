@@ -104,7 +104,7 @@ type quota struct {
 	used  int64
 }
 
-// take reserves size bytes. It returns ErrFull unless there is room for the given number of copies.
+// take reserves size bytes. It returns ErrFull unless size × copies bytes are free, but reserves only one copy.
 func (q *quota) take(size int64, copies int) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

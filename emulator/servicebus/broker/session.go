@@ -63,8 +63,8 @@ func (q *Queue) enter(e *entry) {
 	q.offer(e)
 }
 
-// anyHeld misroutes messages for the mutation test that switches off servicebus.session-messages. It returns
-// the given session if that is locked, or if no session is locked. Otherwise it returns some locked session.
+// anyHeld is a deliberate bug, used only when a test switches off servicebus.session-messages. It diverts the message
+// of an unlocked session to any locked session, if there is one. Otherwise it returns its argument.
 func (q *Queue) anyHeld(given *session) *session {
 	for _, s := range q.sessions {
 		if s.holder != nil && given.holder == nil {

@@ -17,7 +17,8 @@ type Codec interface {
 	// AppendChanges and Changes encode and decode application properties set after a message was sent.
 	AppendChanges(dst []byte, changes map[string]any) ([]byte, error)
 	Changes(encoded []byte) (map[string]any, error)
-	// DescriptionJSON and the following methods handle the protocol layer's entity and rule descriptions.
+	// DescriptionJSON encodes the description (the settings) of a queue, topic, subscription or rule, as the protocol
+	// layer defines it. The methods after it each decode one kind.
 	DescriptionJSON(description any) ([]byte, error)
 	QueueDescription(text []byte) (any, error)
 	TopicDescription(text []byte) (any, error)

@@ -154,7 +154,7 @@ func TestRestore_UnlocksSessionsAndKeepsState(t *testing.T) {
 		}
 		again, err := q.ReceiveDeferred("worker-2", broker.PeekLock, second.SequenceNumber)
 		r.must(err)
-		if again[0].Failures != 1 { // deferring the message counted as a failure, but the restart must not
+		if again[0].Failures != 1 { // one failure from deferring the message, and none from the restart
 			t.Errorf("the end of the process counted: %d failures", again[0].Failures)
 		}
 	})

@@ -15,8 +15,8 @@ import (
 	"oneeffect/emulator/servicebus/journal"
 )
 
-// plain is a Codec for messages and descriptions that are strings. A rule's description is the subject
-// prefix that the rule matches.
+// plain is a Codec for tests, in which message contents and entity descriptions are just strings. A subscription rule
+// is stored as a prefix, and matches the messages whose subject starts with it.
 type plain struct{}
 
 func (plain) AppendContent(dst []byte, content any) ([]byte, error) {

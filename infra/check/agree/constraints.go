@@ -81,8 +81,9 @@ func (w *world) constraintSettings(t *target) (group, error) {
 			"MaxMessage": count(orchestrator, "max-message"), "ReconcileAge": duration(orchestrator, "reconcile-age"),
 			"ReconcilePeriod": duration(orchestrator, "reconcile-period"), "FirstRedispatch": duration(orchestrator, "reconcile-age"),
 			"UnknownReplayAge": duration(orchestrator, "replay-settle"),
-			// Without a reconciler, completion events must survive a Cosmos DB outage of this length. With one, the
-			// outage may dead-letter them, because the reconciler then finishes their executions (constraints/H21).
+			// Completion events must survive a Cosmos DB outage of this length without being dead-lettered. This
+			// applies only if no reconciler runs, because the reconciler finishes executions without their events
+			// (constraints/H21).
 			"Outage": set{"the tolerated outage", 45 * time.Minute},
 		}),
 		"Projector": with(common(projector), group{

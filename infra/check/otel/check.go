@@ -229,8 +229,9 @@ var happened = []struct{ counter, dimension, value string }{
 	{"oneeffect.orchestrator.events", "oneeffect.decision", "no-op"},
 }
 
-// sums checks that the exported values of each counter in the variable "happened" add up to 1. The alerts and the
-// workbook add up these values too, so a cumulative counter would be counted again at every export.
+// sums checks that each event in the variable "happened" is counted once: its counter's exported values must add up to
+// 1. The alerts and the workbook add up these values too. If a counter exported its running total, they would count the
+// event again at every export.
 func (f *findings) sums(all []envelope) {
 	for _, h := range happened {
 		sum := 0.0

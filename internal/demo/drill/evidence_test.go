@@ -106,7 +106,9 @@ func TestEvidenceVerify_ExitCodes(t *testing.T) {
 }
 
 func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // synctest's clock starts in 2000, before every review date
+	// Each documentation page that the report cites has a date by which it should be reviewed. synctest's clock starts
+	// in 2000, before all those dates.
+	synctest.Test(t, func(t *testing.T) {
 		counts := evidence.Counts{Effects: 1, Completions: 1}
 		earlier, _ := writeCellRun(t, counts)
 		if got := taskctl(t, nil, "evidence", "verify", earlier); got.code != command.ExitOK || strings.Contains(got.out, "notice") {

@@ -63,8 +63,8 @@ func classify(f Fields) Class {
 	}
 	last := f.DeliveryAttempt[len(f.DeliveryAttempt)-1]
 	if torn(*sent, states) {
-		// Only the deliberately faulty consumer should repeat an effect. It is killed in its first delivery, and leaves
-		// Reported empty.
+		// A repeated effect is expected only from the deliberately faulty consumer. That consumer is recognised by two
+		// signs: it reports no class, and it was killed in its first delivery.
 		if last.Reported != "" || f.DeliveryAttempt[0].Ended != Killed {
 			return Unclassified
 		}
@@ -111,7 +111,8 @@ func step(sent Sent, before, after State, last Attempt) Class {
 		return Unclassified
 	case stands.Digest != sent.Digest:
 		return Conflict
-	// The last attempt is not the delivery that wrote the receipt: it is another message, or a redelivery.
+	// The last attempt is a duplicate if an earlier delivery wrote the receipt. That was either another message, or an
+	// earlier delivery of the same message.
 	case last.ID != stands.Delivery || last.Count > 1:
 		return Duplicate
 	}

@@ -275,7 +275,7 @@ func (v *verification) cover() {
 	}
 }
 
-// differences describes each way in which r differs from the fixtures of c.
+// differences describes each way in which record r differs from what test case c sends and expects.
 func (c Case) differences(r Record) []string {
 	var wrong []string
 	compare := func(what string, is, must any) {
@@ -294,8 +294,8 @@ func (c Case) differences(r Record) []string {
 		ids[i] = a.ID
 	}
 	compare("the transport ids", strings.Join(ids, " "), strings.Join(c.Deliveries, " "))
-	// r.Class recomputes the class from the observations, instead of trusting the recorded one. It returns the expected
-	// class only for a record with at least two observed states, so stocks is not empty.
+	// r.Class derives the result, such as Applied, from the observations instead of trusting the recorded result. It
+	// can equal c.Expected only if at least two states were observed, so indexing stocks below is safe.
 	if r.Class() == c.Expected && c.Before > 0 {
 		var stocks []int64
 		for _, o := range r.Evidence.LocalObservations {
@@ -330,7 +330,7 @@ type Tally struct {
 	Of, AsExpected int
 }
 
-// Probes counts the probes. A probe with several cases is as expected only if all of its cases are.
+// Probes counts the probes, and how many of them had the expected result in all of their test cases.
 func (r Report) Probes() Tally {
 	good := map[string]bool{}
 	for _, record := range r.Records {

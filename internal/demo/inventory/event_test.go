@@ -132,8 +132,8 @@ func TestParseStockEvent_PreservesUnknownFields(t *testing.T) {
 	}
 }
 
-// FuzzParseStockEvent checks that a body is either rejected as poison, or parsed into exactly one event whose
-// key and SKU survive encoding and parsing again (M1, M2).
+// FuzzParseStockEvent checks that a body is either rejected with ErrPoison, or parsed into exactly one event. That
+// event must keep its key and SKU when it is encoded and parsed again (message/M1, M2).
 func FuzzParseStockEvent(f *testing.F) {
 	for eventType, data := range map[string]members{inventory.TypeReservation: reservationData, inventory.TypeStockCount: countData} {
 		f.Add([]byte(envelopeOf(eventType, data).object()))

@@ -48,7 +48,8 @@ func (s *Service) checkDatabase(ctx context.Context) (missing bool, err error) {
 	name := cmp.Or(s.cfg.Containers.Claims, "claims")
 	err = db.EnsureFormat(ctx)
 	if err == nil && s.cfg.NotifyTopic != "" {
-		err = db.RequireFormat(ctx, message.Format2, "-notify-topic") // an older orchestrator would drop notifications
+		// An older orchestrator would drop notifications, so require a database format that keeps such releases out.
+		err = db.RequireFormat(ctx, message.Format2, "-notify-topic")
 	}
 	if err == nil {
 		name = cmp.Or(s.cfg.Containers.Executions, "executions")

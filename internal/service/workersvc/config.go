@@ -25,8 +25,8 @@ type Config struct {
 	HandlersFile string               // path of handlers.yaml; empty: none
 	HandlersYAML []byte               // used instead of reading HandlersFile
 	Handlers     []*handler.Handler   // Go handlers that need no entry in the YAML; New applies their defaults
-	Middleware   []handler.Middleware // surrounds the requests of every handler
-	Optional     []message.Handler    // from cmd/worker/own.go; they run if the YAML lists them with "go: true"
+	Middleware   []handler.Middleware // wraps every handler's calls, polls and lookups
+	Optional     []message.Handler    // Go handlers from cmd/worker/own.go; each needs a YAML entry with "go: true"
 
 	Probes      string // address for /livez and /readyz; empty: no port is opened
 	SendTo      string // comma-separated queues and topics; the worker checks that it may send to them

@@ -412,7 +412,9 @@ func TestOverdue_DeadLetterIsLostOnlyAfterACompleteRead(t *testing.T) {
 		s.Must(err)
 		batch, err := sender.NewMessageBatch(s.Context(), nil)
 		s.Must(err)
-		for range 600 { // more dead letters than a worker's search for overdue claims reads
+		// A worker reads only a limited number of dead letters when it searches for overdue claims. Create more than
+		// that.
+		for range 600 {
 			s.Must(batch.AddMessage(&azservicebus.Message{Body: []byte("no JSON")}, nil))
 		}
 		s.Must(sender.SendMessageBatch(s.Context(), batch, nil))

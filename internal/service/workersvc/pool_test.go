@@ -53,7 +53,8 @@ func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
 			})
 		}
 		calls.Wait()
-		// On a busy machine, net/http may discard a connection whose write it cannot confirm.
+		// Allow ten extra connections. On a busy machine, net/http may discard a connection instead of reusing it, if
+		// it cannot confirm in time that the request was written.
 		if got := dials.Load(); got < concurrency || got > concurrency+10 {
 			t.Fatalf("%d connections after wave %d, want about %d", got, wave+1, concurrency)
 		}

@@ -79,8 +79,8 @@ func (s *Service) outboxOf(p standalone.Projection, box *outgoing.Dispatcher) co
 	}
 }
 
-// startRelays runs the relay of each outbox until stop is called. Call stop after the receivers have drained,
-// because it waits until the messages that their last events produced have been sent.
+// startRelays runs the relay of each outbox until stop is called. stop waits for the pending sends. Call it after the
+// receivers have drained, so that the messages from the last events are sent too.
 func (s *Service) startRelays(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var relays sync.WaitGroup

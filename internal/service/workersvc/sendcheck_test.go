@@ -21,7 +21,7 @@ func TestSendCheck_FollowsTheRoleAndSendsNothing(t *testing.T) {
 	for name, test := range map[string]struct {
 		operation string
 		fault     control.Rule
-		want      string // the lists SendCheck.Rejected and SendCheck.Unknown
+		want      string // SendCheck.Rejected followed by SendCheck.Unknown, each printed as a list
 		warnings  int
 	}{
 		"link rejected":  {"attach", control.Rule{Do: "answer", Condition: "amqp:unauthorized-access"}, "[missing retry] []", 1},

@@ -107,7 +107,8 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	s.peers = s.newPeers()
 	options.Source, options.Consumer = s.setup().Source(), s.setup().Consumer
 	options.Rates, options.Peers = s.conns.Cosmos.Rates(), s.peers.count
-	// A worker of an existing queue always reports its circuit breakers: the search for overdue claims needs them.
+	// A worker of an existing queue stores its open circuit breakers even if it does not poll for pauses. Otherwise the
+	// search for overdue claims would report the tasks that a breaker holds back.
 	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 {
 		options.Store, options.IgnorePauses = s.conns.Cosmos.Types(), s.cfg.PausePoll == 0
 	}
@@ -128,7 +129,8 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.cfg.PausePoll > 0 {
-		// The worker can leave messages to other workers only if it polls the outages that they report.
+		// When this worker's calls fail, Yield lets other workers receive the next messages. That works only if this
+		// worker polls the outages that they report.
 		s.receiver.Yield = s.admission.Yields
 	}
 	s.receiver.Handled, s.health.Ready = s.health.Handled, s.Ready
@@ -154,8 +156,8 @@ func (s *Service) timingFor(ctx context.Context, lock time.Duration) constraints
 	handlers := declarations(s.handlers)
 	t, warnings, err := s.cfg.timing(lock, handlers)
 	if err != nil {
-		// Keep the durations that New validated, which are safe with any lock. Exiting here would
-		// raise a message's delivery count at every restart.
+		// Keep the durations that New validated, which are safe with any lock. Do not exit: the lock duration is
+		// learned from a received message, so every restart would raise a message's delivery count.
 		t = s.timing
 		s.deps.Log.LogAttrs(ctx, slog.LevelError, "the configuration does not fit the queue's lock duration", slog.Any("err", err))
 	}

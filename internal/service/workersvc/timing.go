@@ -28,7 +28,7 @@ func (c *Config) timing(lock time.Duration, handlers []constraints.Handler) (con
 }
 
 // startupTiming validates the worker's timing settings before any I/O. If the Service Bus lock duration is not known
-// yet, it accepts settings that are valid for either a long or a short lock.
+// yet, it tries a long lock and then a short one, and fails only if the settings suit neither.
 func (c *Config) startupTiming(handlers []constraints.Handler) (constraints.Timing, error) {
 	t, _, err := c.timing(c.Lock, handlers)
 	if err != nil && c.Lock == 0 {
@@ -55,8 +55,8 @@ func (c *Config) checkTiming(t constraints.Timing, handlers []constraints.Handle
 	return warnings, errors.Join(append(errs, constraints.Errors(unsafe))...)
 }
 
-// suggest returns advice, as an error, that lists valid values for all timing flags and, if necessary, another
-// lock duration. It returns nil if it finds no valid values.
+// suggest returns an error whose text advises valid values for all timing flags. If the given lock duration allows
+// none, the text also advises another duration. suggest returns nil if it finds no valid values.
 func (c *Config) suggest(lock time.Duration, handlers []constraints.Handler) error {
 	for _, candidate := range []time.Duration{lock, constraints.MaxLock, time.Minute, constraints.ShortLock} {
 		t := constraints.Timing{Lock: candidate}.Derive(handlers)

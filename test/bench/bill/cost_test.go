@@ -13,8 +13,8 @@ import (
 	"oneeffect/measure"
 )
 
-// These constants set the load under which the cost per task is measured. At a higher rate, the fixed cost of
-// background work would be spread over more tasks.
+// These constants set the load under which the cost per task is measured. A higher rate would give a lower result,
+// because more tasks would share the fixed cost of background work.
 const (
 	tasks        = 600
 	taskInterval = 250 * time.Millisecond
@@ -91,9 +91,9 @@ func measureTasks(t *testing.T, table *measure.Table) {
 	}
 }
 
-// priceTasks returns the usage of a load that is spread evenly over several orchestrators. No client lists
-// executions. With queued set, the tasks wait in the queue: the worker starts only two minutes after the last
-// submission.
+// priceTasks submits tasks evenly to the orchestrators, and returns the usage. That excludes the cost of listing
+// executions. If "queued" is true, the worker starts two minutes after the last submission, so that the tasks wait in
+// the queue.
 func priceTasks(t *testing.T, orchestrators int, queued bool) (u usage) {
 	withSite(t, func(s site) {
 		var apis []http.Handler

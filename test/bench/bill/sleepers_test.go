@@ -30,8 +30,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 		for _, kind := range []string{"a sleeping workflow", "a scheduled task"} {
 			scheduled := kind == "a scheduled task"
 			first, later := priceWaiting(t, orchestrators, scheduled)
-			// A task that is not due must cost nothing, except for the reconciler's first check of a sleeping
-			// workflow. That is checked here, because recorded.json cannot hold a limit of zero.
+			// A task that is not due must cost nothing, except for the reconciler's first check of a sleeping workflow.
+			// The other cost limits are in recorded.json, but that file cannot express a limit of zero.
 			if later > 0 || scheduled && first > 0 {
 				t.Errorf("%s: %d orchestrators spend %.1f and then %.1f RU on %d that are not due", kind, orchestrators, first, later, sleepers)
 			}
@@ -96,7 +96,7 @@ func (s site) startSleepingWorker() (stop func()) {
 // an idle deployment also makes.
 func (s site) unitsForTasks(period time.Duration) (units float64) {
 	before := s.Hub.Last()
-	s.meter(func() { time.Sleep(period) }) // meter fails the test if the event log overflows
+	s.meter(func() { time.Sleep(period) }) // used only to fail the test if the event log overflows
 	for _, e := range s.Hub.Events(before) {
 		if !idleRequest(e) {
 			units += e.Charge

@@ -111,7 +111,7 @@ func (l *loop) run(ctx context.Context, slots int) error {
 		for ; free == 0 || len(idle) > 0; free++ {
 			<-idle
 		}
-		// By default, the SDK waits 20 ms for further messages.
+		// After the first message, wait only 1 ms for further messages. The SDK's default is 20 ms.
 		received, err := l.receiver.ReceiveMessages(ctx, free, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: time.Millisecond})
 		if err != nil {
 			return fmt.Errorf("receive: %w", err)

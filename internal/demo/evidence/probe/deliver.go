@@ -105,7 +105,7 @@ func (p *Probes) receive(ctx context.Context, id string, handler func(*slog.Logg
 		case d.CorrelationID != p.token:
 			return delivery.Done()
 		case a.Count > 0:
-			return delivery.Redeliver() // leave it for the next call of receive
+			return delivery.Redeliver() // one message was already handled; leave this one for the next call of receive
 		}
 		defer stop()
 		if d.MessageID != id {

@@ -134,8 +134,8 @@ func inTurn(steps ...func() error) error {
 	return nil
 }
 
-// withoutRisk tests an incomplete evidence record: a copy of the first probe's record without its ResidualRisk
-// field.
+// withoutRisk tests that an incomplete evidence record is detected. It uses a copy of the first probe's record, with
+// the required field ResidualRisk removed.
 func withoutRisk(c evidence.Case, plausible *evidence.Record) ([]evidence.Record, error) {
 	if plausible == nil {
 		return nil, errors.New("cannot test a record without its residual risk: the first probe produced no record")

@@ -10,15 +10,15 @@ import (
 
 // witness is a slog.Handler that learns from the logs what happened to one message: the projector's result, such as
 // Duplicate, and how the receiver settled the message. It forwards log records to the wrapped handler, except the
-// projector's "handled" record. The evidence already contains that result, and the probes cause duplicate and stale
-// events on purpose.
+// projector's "handled" record. That record would be noise: its result is already in the evidence, and it would report
+// duplicate and stale events that the probes cause on purpose.
 type witness struct {
 	slog.Handler
 	id string
 
 	mu    sync.Mutex // guards the rest
 	class evidence.Class
-	ended string // the settlement that Service Bus confirmed, or why it failed
+	ended string // how the message was settled, as confirmed by Service Bus, or why settling failed
 }
 
 // Enabled returns true, so that the witness sees records of every level.
