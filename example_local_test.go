@@ -31,7 +31,7 @@ type localSystem struct {
 	stop  func()
 }
 
-// startLocal starts a localSystem. The argument "downstream" serves its handlers' HTTP requests, whatever their host.
+// startLocal starts a localSystem. Every HTTP request of a task handler goes to "downstream", whatever its host.
 func startLocal(cfg oneeffect.Config, downstream http.Handler, register func(*oneeffect.Worker)) *localSystem {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	settings := process.Defaults("example")

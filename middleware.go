@@ -11,7 +11,7 @@ import (
 )
 
 // Middleware runs around a call, for example to measure it or to add a value to its context.
-// It must have no side effect of its own. Its running time counts towards the call's timeout.
+// It must have no downstream effect of its own. Its running time counts towards the call's timeout.
 //
 // next runs the call, and returns nil or a [*CallError]; it also reports a panic that way.
 // It runs at most once, and not after the middleware has returned. The call is cancelled

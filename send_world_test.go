@@ -75,8 +75,8 @@ func (w *relayWorld) produce(id, body string) {
 	w.Must(sender.Close(w.Context()))
 }
 
-// fault injects a fault into the newest worker's requests. The parameter "where" has the form "SERVICE OPERATION
-// [ENTITY]".
+// fault injects a fault into the newest worker's requests. The parameter "where" has the form
+// "SERVICE OPERATION [ENTITY]".
 func (w *relayWorld) fault(where string, r control.Rule) string {
 	_, _ = fmt.Sscan(where, &r.Match.Service, &r.Match.Operation, &r.Match.Entity) // the scan fails harmlessly without ENTITY
 	r.Match.Client = w.id()

@@ -20,8 +20,8 @@ func (r *renewals) signalType(typeFrom, messageType string) {
 }
 
 // Two sleeping tasks have the same business key, and the first gets a signal. Then -type-from is set, and the signal is
-// sent again. The sender cannot find the first task's claim (see startTwins), so it stores the signal in the second
-// task's. Only one task may consume the signal (claim/C31).
+// sent again. The sender cannot find the first task's claim (see startTwins), so it stores a second copy of the
+// signal. Only one task may consume the signal (claim/C31).
 func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 	for _, typeFrom := range []string{"none", `"t"`} {
 		withRenewals(t, func(r *renewals) {

@@ -39,7 +39,7 @@ type Workflow[P any] struct {
 //
 // The task fails as WorkflowStopped, and no compensation runs, if fn:
 //
-//   - repeats a step's name, or passes an empty name or invalid options;
+//   - repeats the name of a step or compensation, or passes an empty name or invalid options;
 //   - calls [Workflow.Compensate] after a rejected step, or with no step to undo;
 //   - uses the Workflow on another goroutine;
 //   - panics; or

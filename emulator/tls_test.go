@@ -201,8 +201,8 @@ func TestCosmos_SDKConnectsOverHTTPAndHTTPS(t *testing.T) {
 		if _, err := container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("1"), []byte(`{"id":"1"}`), nil); err != nil {
 			t.Fatal(err)
 		}
-		// A "drop" fault rule must close the connection normally, with or without TLS, because the SDK would retry
-		// after a reset. The SDK then returns io.EOF, and cannot know whether the write was applied.
+		// A "drop" fault rule must close the connection normally, with or without TLS. The SDK then returns io.EOF, and
+		// cannot know whether the write was applied. After a connection reset, it would retry instead.
 		s.want(201, "POST", "control", "/control/rules", `{"name":"cut-`+name+`","when":"after","do":"drop","match":{"service":"cosmos","operation":"create","key":"2"}}`)
 		if _, err := container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("2"), []byte(`{"id":"2"}`), nil); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: a dropped answer is seen as %v", name, err)

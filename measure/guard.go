@@ -14,7 +14,7 @@ import (
 // it. Only rows for which lower is better can have a baseline.
 type record struct {
 	Row       string  `json:"row"`
-	Than      string  `json:"than,omitempty"` // an optional second row; the baseline then applies to the ratio Row/Than, per round
+	Than      string  `json:"than,omitempty"` // if set, the baseline is for the ratio Row/Than in each round
 	Recorded  float64 `json:"recorded"`       // the median
 	Tolerance float64 `json:"tolerance"`      // allowed increase, as a fraction of Recorded
 	Why       string  `json:"why,omitempty"`

@@ -79,8 +79,8 @@ func (c contents) add(field string, value any) {
 	}
 }
 
-// keepEqual removes from c each field that has different values in the argument, which comes from another run of the
-// same producer. Such fields, for example timestamps, cannot be compared between runs.
+// keepEqual removes from c each field whose values differ in "other", the contents from a second run of the same
+// request. Such fields, for example timestamps, cannot be compared between runs.
 func (c contents) keepEqual(other contents) {
 	maps.DeleteFunc(c, func(field string, values []string) bool { return !slices.Equal(values, other[field]) })
 }

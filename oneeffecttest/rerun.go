@@ -212,9 +212,9 @@ func (run *path) steps(c handler.Call, change func([]byte) []byte) (steps []hand
 	return steps
 }
 
-// compareResults checks that the workflow's result depends on nothing variable except the clock. Two reruns at the same
-// virtual time must agree. If all reruns agree, they must also agree with the real run. The clock is allowed because
-// the claim stores only one result, however often the function runs.
+// compareResults checks that the workflow's result is repeatable. Two reruns at the same virtual time must agree. If
+// all reruns agree, they must also agree with the real run. A result may change with the clock, because the
+// claim stores only one result, however often the function runs.
 func (run *path) compareResults() error {
 	differs := func(a, b string) error {
 		return fmt.Errorf("workflow %s returned another result when it ran again:\n  %.300s\n  %.300s", run.call.Type, a, b)

@@ -28,7 +28,7 @@ func TestWorker_ResumesSoonAfterTheLockExpires(t *testing.T) {
 		for _, after := range []time.Duration{10 * time.Millisecond, lease/3 + 10*time.Millisecond, lock/3 + 10*time.Millisecond} {
 			t.Run(fmt.Sprint(lock, "/", after), func(t *testing.T) {
 				Run(t, slowCall(lock, lock, oneeffect.Idempotent(time.Hour)), func(t *testing.T, s *System) {
-					// Start at 0.9 s past the second, where Cosmos DB's whole-second timestamps are far off.
+					// Cosmos DB timestamps drop the fraction of a second. Start when that error is large: 0.9 s.
 					time.Sleep(900 * time.Millisecond)
 					id := s.Submit("t", "a")
 					time.Sleep(after)

@@ -93,7 +93,7 @@ func (b *Batch) commit(ctx context.Context) error {
 	b.committed = true
 	if len(b.entries) > 0 && (b.response.Success || !b.mayBeRelayed()) {
 		// The field Keep leaves the first entry in the container after its send, so that a late repeat of this batch
-		// conflicts with it. Clear Keep unless a request got no response, because only such a request can still arrive.
+		// conflicts with it. Keep is needed only if a request got no response, and so may still arrive.
 		b.entries[0].Keep = b.entries[0].Keep && b.lost
 		if b.turn != nil {
 			b.turn.Repeated = !b.response.Success

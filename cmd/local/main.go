@@ -24,8 +24,8 @@ func main() {
 	}
 }
 
-// signalContext returns a context that the first Ctrl-C or SIGTERM cancels. A second signal gets the default handling,
-// so it kills this process even while the process is waiting for its children to exit.
+// signalContext returns a context that the first Ctrl-C or SIGTERM cancels. The default signal handling is restored
+// before the cancellation, so a second signal kills this process even while it waits for its children to exit.
 func signalContext() context.Context {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)

@@ -207,8 +207,8 @@ func TestWorker_CleanStopHandsOverAtOnce(t *testing.T) {
 	}
 }
 
-// A crashed worker cannot record a failure. The task must fail anyway, because the claim counts the task's
-// interruptions (claim/C8). The message is dead-lettered only after the claim is FAILED (worker/D1).
+// A crashed worker cannot record a failure. The task must fail anyway, because the claim counts each attempt when it
+// starts (claim/C8). The message is dead-lettered only after the claim is FAILED (worker/D1).
 func TestWorker_DeadLettersTaskThatCrashesIt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")

@@ -54,7 +54,7 @@ const (
 )
 
 const (
-	wide            Code = 0x10 // turns a type's 8-bit code into its 32-bit code: codeMap8 + wide is codeMap32
+	wide            Code = 0x10 // makes a variable, compound or array type's code 32-bit: codeMap8 + wide is codeMap32
 	zeroWidthLayout Code = 0x4  // the high four bits of codes that have no data bytes
 )
 

@@ -95,8 +95,8 @@ func (c *container) cheapest(base *sequence[*document], demanded []bound) items 
 	return func(after uint64) iter.Seq[*document] { return chosen.find(entries, after) }
 }
 
-// sorting is a cost factor. container.cheapest multiplies an index's estimated cost by it if the items found must then
-// be sorted into creation order.
+// sorting is a cost factor for the choice between an index and a scan (container.cheapest). An index's estimated cost
+// is multiplied by it if the items found must then be sorted into creation order.
 const sorting = 4
 
 func (b bound) find(entries *sequence[indexEntry], after uint64) iter.Seq[*document] {

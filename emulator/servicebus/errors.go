@@ -35,8 +35,9 @@ type refusal struct {
 // refusals maps errors to AMQP conditions and status codes. The first match wins. Resending an invalid message cannot
 // succeed, so every condition except throttling is one that clients do not retry.
 //
-// Unsupported features use amqp:not-allowed, because azservicebus does not know amqp:not-implemented. It would retry a
-// settlement that fails with that condition, find the delivery already settled, and wrongly report success.
+// Unsupported features use amqp:not-allowed, because azservicebus does not know amqp:not-implemented. If a settlement
+// fails with any condition that azservicebus does not know, it retries, finds the delivery already settled, and wrongly
+// reports success.
 var refusals = []refusal{
 	{broker.ErrLockLost, condLockLost, http.StatusGone},
 	{broker.ErrSessionLockLost, condSessionLockLost, http.StatusGone},

@@ -15,7 +15,7 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// noTypes is the warning that the Bicep compiler has no resource types for an API version newer than itself.
+// noTypes is Bicep's warning that it has no resource types for an API version, because the compiler is too old.
 const noTypes = "BCP081"
 
 var diagnostic = regexp.MustCompile(`(?m)^(.+)\((\d+),\d+\) : (?:Error|Warning) (.*)$`)

@@ -63,8 +63,8 @@ type breaker struct {
 	offeredAt time.Time // when this worker last released a task so that another worker could make a trial call
 	phase     phase     // the breaker's state at the last call of wakeOnChange, to detect a change
 	unshared  bool      // the breaker has opened, and its outage is not stored in Cosmos DB yet
-	// Before a trial call, a worker writes a reservation to the outage in Cosmos DB. The field reserved holds the
-	// current trial's. The field unused holds a reservation that must be undone, because its trial made no request.
+	// A worker reserves each trial call by updating the outage in Cosmos DB. "reserved" is the reservation of the
+	// current trial. "unused" is a reservation that must be undone, because its trial made no request.
 	reserved, unused reservation
 
 	unchecked bool          // the health check that must precede the first call has not passed yet

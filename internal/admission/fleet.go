@@ -276,7 +276,7 @@ func (p *permit) reserveTrials(ctx context.Context) hold {
 		}
 	})
 	if wait > 0 {
-		// Do not tell the task to wait that long, because another worker's trial may end the outage at any moment.
+		// Set no minimum wait, because another worker's trial may end the outage at any moment.
 		return hold{reason: ReasonOpen}
 	}
 	p.c.mu.Lock()

@@ -22,8 +22,8 @@ const (
 	rampStep  = time.Second
 	rampSteps = 12
 
-	// maxPace is the longest that a task holds its claim while it waits for the rate limit. A task that would have to
-	// wait longer is postponed.
+	// maxPace is the longest that one call waits for this worker's rate limit, while its task holds the claim. If the
+	// call would have to wait longer, the task is postponed.
 	maxPace = 2 * time.Second
 	// paceSlack is how late a call may start without delaying the calls after it. Without it, late timers would keep a
 	// worker below a high rate limit.

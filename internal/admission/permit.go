@@ -28,7 +28,7 @@ type permit struct {
 
 	deadline  time.Time // the task's deadline, from its message or its claim
 	brokerNow func() time.Time
-	held      bool // the task is past its deadline and was admitted only to be failed, so it may start no step
+	held      bool // the task is past its deadline and was admitted only to be failed; it starts no step of p.needed
 	risked    bool // the task may run its earlier steps, to test the open breaker of a later step
 
 	inPlace    bool            // the task's retries wait in this process, with the message locked
@@ -37,7 +37,7 @@ type permit struct {
 	wakeHeld   <-chan struct{} // closed to wake the task while it waits in place for a breaker
 
 	requests int       // how many downstream requests this delivery has made
-	unused   time.Time // calls.next just after the task reserved a call under the rate limit; zero once it is sent
+	unused   time.Time // the end of the rate-limit interval reserved for the next call; zero once that call is sent
 
 	assignedAt time.Time // when the task got a token from the rate limit shared by all workers; zero if it has none
 }

@@ -58,17 +58,17 @@ type Claim struct {
 
 	journal.Journal         // the finished steps and the pending one
 	Result          *Result // set once the task is completed
-	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. A repair
-	// is allowed only then. If so, ProvenRun equals Run, or is 0 in the first run. It stops matching when an operator
-	// asserts that a call with an unknown outcome was not applied. It also stops matching after a replay by an earlier
-	// release, which raises only Run.
+	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. While it
+	// does, ProvenRun equals Run, or is 0 in the first run. A repair is allowed only then. ProvenRun stops matching
+	// when an operator asserts that a call with an unknown outcome was not applied. It also stops matching after a
+	// replay by an earlier release, which raises only Run.
 	ProvenRun int
 
 	// Information for operators.
 
 	Attempts    []Attempt // the first attempt and the newest ones, up to MaxAttempts
 	Warning     string    // the newest warning about a step's result, such as that a declared field is missing
-	KeySeconds  int       // the usable part of the key window, counted from the first call
+	KeySeconds  int       // how long after the first call a call may be repeated with the same idempotency key
 	CallSeconds int       // the longest call timeout of any holder
 
 	TTL     int            // time to live, in seconds from the last write

@@ -50,7 +50,8 @@ type Document struct {
 	// FirstCallAt starts the key window, the time for which the downstream retains the idempotency key.
 	FirstCallAt time.Time `json:"firstCallAt,omitzero"`
 	// Starts counts this run's interrupted attempts, plus the current attempt: acquiring the claim adds 1, and
-	// releasing it subtracts 1. A limit on Starts stops a task that keeps crashing workers (claim/C8).
+	// releasing it subtracts 1. A workflow resets it to 1 with each journal entry and each round. A limit on Starts
+	// stops a task that keeps crashing workers (claim/C8).
 	Starts int `json:"starts"`
 	// Answered counts this run's failed calls that count against the handler's limit of tries. In a
 	// workflow, it restarts with each step.
@@ -120,9 +121,9 @@ type Document struct {
 	Warning string `json:"warning,omitzero"`
 	// Resolutions lists the steps whose results an operator has supplied, oldest first.
 	Resolutions []journal.Resolution `json:"resolutions,omitzero"`
-	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. Only
-	// then may an operator replace the payload (claim/C20). If so, ProvenRun equals Run, or is 0 in the first run. It
-	// is -1 once an operator has asserted that a call with an unknown outcome was not applied.
+	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. While it
+	// does, ProvenRun equals Run, or is 0 in the first run. Only then may an operator replace the payload (claim/C20).
+	// ProvenRun is -1 once an operator has asserted that a call with an unknown outcome was not applied.
 	ProvenRun int `json:"provenRun,omitzero"`
 	// Repairs lists the replacements of the payload, oldest first.
 	Repairs []Repair `json:"repairs,omitzero"`

@@ -26,7 +26,7 @@ type Repair struct {
 	// The next two fields identify the replaced payload. They are empty if the task had no claim before the repair.
 
 	Fingerprint string `json:"fingerprint,omitzero"` // Claim.Fingerprint before the repair
-	Digits      string `json:"digits,omitzero"`      // Claim.Digits before the repair; covers long numbers, which Fingerprint rounds
+	Digits      string `json:"digits,omitzero"`      // Claim.Digits before the repair
 
 	// The fields below are set only on an existing queue, where no execution records the repair.
 

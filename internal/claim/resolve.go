@@ -197,8 +197,8 @@ func completeByOperator(current Claim, r Result, now time.Time, owner string, p 
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
-	// Unrecorded counts back from the newest attempt: it is stored as cleanFence, which is Fence minus Unrecorded.
-	// Fence was raised above, so raise Unrecorded too, and it still reaches back to the same attempt.
+	// Unrecorded is stored as cleanFence, which is Fence minus Unrecorded. Fence was raised above, so raise Unrecorded
+	// too, to leave cleanFence unchanged.
 	next.Pending.Unrecorded++
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next

@@ -12,7 +12,7 @@ import (
 //
 // The task queue uses Claim.Superseded for this, and relies on the reconciler to resend a message that was dropped in
 // error. An existing queue has no reconciler. So here a dropped message must never become the carrier, even if another
-// worker is still handling a delivery of it. The workflow would be left without a message (claim/C27).
+// worker is still handling a delivery of it. Otherwise the workflow would be left without a message (claim/C27).
 
 // Carrier identifies the message that continues a workflow on an existing queue. Retries of that message count as
 // the same message.

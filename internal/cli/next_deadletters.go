@@ -95,7 +95,8 @@ func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string,
 	return found, err
 }
 
-// next returns the advice for the failed task t, after that for any message with its key and another payload.
+// next returns the advice for the failed task t. If a message has t's key but another payload, the advice on that
+// message comes first.
 func (l claimLetters) next(t namedTask) (lines []string) {
 	if len(l.conflicts) == 0 {
 		return t.next()

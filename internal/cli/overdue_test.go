@@ -61,7 +61,8 @@ func TestOverdue_ListAndFind(t *testing.T) {
 	s.expect(t, "dead-letters replay --queue=shop --reason=r "+id, command.ExitFailed, resendAdvice)
 	s.expect(t, "standalone list --queue=shop", command.ExitOK, "\n7103 ", " FAILED ", "recreates its dead letter")
 	s.expect(t, "standalone list --queue=shop --output=json", command.ExitOK, `"key": "7103"`, `"status": "FAILED"`)
-	// A FAILED claim is overdue only if its dead letter is missing. find reads no dead letters, so it cannot know that.
+	// A FAILED claim is overdue only if its dead letter is missing. With JSON output, find reads no dead letters, so it
+	// cannot know that.
 	unlisted("find 7103 --output=json")
 	got := taskctl(t, s.env, "standalone", "discard", "--queue=shop", "--key=7103", "--reason=refunded")
 	if got.code != command.ExitOK || !strings.Contains(got.errOut, "of key 7103: discarded") || strings.Contains(got.errOut, "warning") {

@@ -233,7 +233,8 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		return notReplayed{notEligible, why}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
-	// Inert means that a replay would do nothing, unless a step lacked a compensation that may have been added since.
+	// Inert means that a replay would do nothing. But if a step had no compensation, allow the replay, because the
+	// handler may have one by now.
 	case advice.Verdict == deadletter.Inert && !advice.Compensation.Missing:
 		return notReplayed{notEligible, advice.Why}
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:

@@ -24,7 +24,7 @@ type expr struct {
 	unit     unit
 	formula  string // the expression with a symbol for each setting
 	text     string // the expression with each setting's name and value
-	operands int    // the number of operands, such as 2 for "x + y"
+	operands int    // 2 for "x + y"; with several operands, text may need parentheses and is printed with the value
 
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown

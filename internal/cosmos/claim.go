@@ -37,7 +37,7 @@ var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 // CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. Any other
 // error means that a request failed.
 //
-// It also calls EnsureFormat. A worker calls CheckClock at startup, and EnsureFormat must run before its first write.
+// CheckClock runs when a worker starts. So it also calls EnsureFormat, which must precede the worker's first write.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const missing = "startup.check"
 	o := operation{name: "read the Cosmos DB clock"}

@@ -14,8 +14,8 @@ import (
 // layout converts a projection's state documents (items) and receipts to and from their stored JSON.
 type layout receipt.Layout
 
-// maxExactState is the size of the largest projection state that gets a second copy as text, in itemFields.Exact. The
-// state and its escaped copy together then stay below the 2 MB limit of a batch.
+// maxExactState is the size of the largest projection state that is also stored as text, in itemFields.Exact. Cosmos DB
+// cannot round the numbers in that copy. The state and its escaped copy together stay below the 2 MB limit of a batch.
 const maxExactState = 512 << 10
 
 // itemFields are the fields of a projection's state document whose names are fixed, rather than configured.

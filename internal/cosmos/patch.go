@@ -26,7 +26,7 @@ type conditionalPatch struct {
 	ifMatch *azcore.ETag // if set, the document must also have this ETag
 
 	item  string                             // the ID of the document to patch; empty for the execution itself
-	form  form                               // optional: a feature of this request that Cosmos DB may not support (see withFallback); ignored if batch is set
+	form  form                               // optional: the request kind for withFallback; ignored if batch is set
 	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
 	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }

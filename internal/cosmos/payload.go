@@ -27,8 +27,9 @@ const (
 // executionDocument is an execution as it is stored.
 type executionDocument struct {
 	execution.Execution
-	Numbers []string `json:"payloadNumbers,omitzero"` // for each payload in this document, the original text of its numbers, which Cosmos DB may rewrite
-	TTL     int64    `json:"ttl,omitzero"`            // TTL is set if the execution must be retained longer, because it is scheduled or its workflow waits.
+	// Numbers has, for each payload in this document, the original text of its numbers, which Cosmos DB may rewrite.
+	Numbers []string `json:"payloadNumbers,omitzero"`
+	TTL     int64    `json:"ttl,omitzero"` // TTL is set if the execution must be retained longer, because it is scheduled or its workflow waits.
 
 	// If a workflow waits for a long time, the reconciler stores an execution.Extension. That sets Extended, even if
 	// the Extension changes nothing else. The reconciler then skips the execution until IdleUntil, which is in Unix

@@ -219,8 +219,9 @@ func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
 		}
 		for after, want := range map[uint64]string{
-			base:      fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17),
-			base + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17), // not issued by this process
+			base: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17),
+			// This process has not issued the following ID, so it must come from another process.
+			base + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17),
 			base + 17: "retry: 3000\n\n",
 		} {
 			ctx, disconnect := context.WithCancel(t.Context())

@@ -95,7 +95,7 @@ func New(o Options) (*Server, error) {
 	return &Server{opts: o, templates: templates, files: http.FileServerFS(assets), version: version, Live: newLive(o.MaxSubscribers), actions: newActions()}, nil
 }
 
-// Run sends live updates until ctx is cancelled. It then stops any bulk actions that operators have started.
+// Run sends live updates until ctx is cancelled. It then stops the operators' running actions, such as a bulk replay.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.actions.shutDown()
 	return s.Live.Run(ctx)

@@ -69,6 +69,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 	}
 	b := Bulk[Task]{
 		DryRun: req.DryRun, Discard: discard, Plan: plan, Ref: func(t Task) delivery.Ref { return t.ref },
+		// RemoveAll logs why a removal failed.
 		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) },
 	}
 	b.Report = func(r Result[Task], p Progress) error {

@@ -46,7 +46,7 @@ type Metadata struct {
 	OriginalID         string         // the producer's MessageId
 	OriginalIDType     string         // the AMQP type of OriginalID; empty for a string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
-	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does or if this is a replay
+	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, or in a replay
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
 	// UnverifiedID is set if OriginalID may not be the producer's MessageId. That happens if another tool resubmitted
 	// the message before oneeffect had saved the producer's MessageId in PropertyOriginalID. The tool may have assigned

@@ -117,7 +117,8 @@ func LetExpire() Settlement { return Settlement{Action: Leave} }
 // Instead of keeping a message locked while it waits, a receiver can give it back with an AMQP release. Unlike an
 // abandon, a release raises the delivery count only if Service Bus rejects the release or the link has failed. Because
 // that can happen, a receiver releases a message only while its delivery count is well below the default
-// MaxDeliveryCount of ten: at most lastRelease for Releasable, and lastOffer for Offerable. Sessions have no limit.
+// MaxDeliveryCount of ten: at most lastRelease for Releasable, and lastOffer for Offerable. These two limits do not
+// apply to a message in a session.
 const (
 	lastRelease = 7
 	lastOffer   = 3

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// workflow returns the task's journal, or nil if the task is not a workflow. For a workflow, the diagram draws only
-// recorded calls (diagram/G1). It cannot infer a call from an attempt's result, because any attempt may have made none.
+// workflow returns the task's journal, or nil if the task is not a workflow. A workflow's attempt can complete or fail
+// without making a call, so the diagram must not infer a call from such a result (diagram/G1).
 func (s *story) workflow() *wire.Workflow {
 	if s.t.Claim == nil {
 		return nil

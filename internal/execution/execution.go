@@ -163,7 +163,8 @@ type Entry struct {
 	Run         int    `json:"run"`
 	Child       string `json:"part,omitzero"` // in the entry of a fan-out's parent: the child that this entry starts
 
-	Reservations int `json:"reservations,omitzero"` // how many times a relay has hidden the entry from other relays; see Store.Reserve
+	// Reservations counts how many times a relay has hidden the entry from other relays; see Store.Reserve.
+	Reservations int `json:"reservations,omitzero"`
 
 	// Notice is set on an entry that announces a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`

@@ -89,7 +89,7 @@ type Store interface {
 	// "most" ago, by the clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
 	// Due lists the IDs of the RUNNING executions that the reconciler should check, about a hundred at a time. An
-	// execution is due once its last write and its runAt both have the given age, and any IdleUntil has passed.
+	// execution is due once its last write and its runAt are at least "age" old, and any IdleUntil has passed.
 	Due(ctx context.Context, age time.Duration, only NewlyDue, after Cursor) ([]string, Cursor, error)
 	// Redispatched reads how often the reconciler has resent an execution's task, and the age of that record. It
 	// returns message.ErrNotFound if there is no record.
@@ -142,5 +142,5 @@ type Filter struct {
 
 	// ExceptTypes and DueBy apply only to Cosmos DB queries. Filtering in memory ignores them.
 	ExceptTypes []string
-	DueBy       time.Time // if set, excludes executions that are scheduled or suspended beyond this whole second
+	DueBy       time.Time // a whole second; if set, excludes executions scheduled or suspended until later
 }

@@ -81,7 +81,7 @@ type order struct {
 	count       int
 	from, until time.Time
 	gap         time.Duration // on average, the reserved tokens are at least this far apart
-	slack       time.Duration // if a token is later than planned, the next gap may shrink by up to this much to catch up
+	slack       time.Duration // if a token is later than planned, the next gap may shrink by up to this much
 }
 
 // reserve takes up to o.count of the earliest free rate-limit tokens between o.from and o.until. Each token is

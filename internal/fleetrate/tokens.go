@@ -213,8 +213,7 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 		broker := now.Add(r.offset).UTC()
 		// broker is the estimated Service Bus time, based on a message's LockedUntil minus the lock duration. It is off
 		// by whole seconds if the receiver has misjudged that duration, so correct it by the time of Cosmos DB
-		// (stored). That time is already old when a slow response arrives, so broker may also be ahead by the response
-		// time.
+		// (stored). A slow response from Cosmos DB makes a correct estimate seem ahead, so allow for the response time.
 		if wrong := broker.Truncate(time.Second).Sub(stored); wrong < -maxDisagreement || wrong > maxDisagreement+now.Sub(sent) {
 			broker = broker.Add(-wrong)
 		}

@@ -11,8 +11,8 @@ const maxUnknown = 1000
 
 // evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied" after
 // a 200, for example if the body declines a payment. That report is trusted only if the 200 was the response to the
-// call's last request, and no other request overlapped it or was rejected. Otherwise the report may be about a
-// different request, so the 200 counts as a possible effect.
+// call's last request, no request overlapped it, and no different effectful request was rejected. Otherwise the report
+// may be about another request, so the 200 counts as a possible effect.
 type evidence struct {
 	started, active int           // how many requests have started, and how many are in flight
 	pending         []fingerprint // requests that can have an effect ("effectful") and have no result yet

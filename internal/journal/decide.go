@@ -145,8 +145,8 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	// Cut the wait at the deadline, but always allow a full backoff. Retries that count towards retry.attempts continue
-	// after the deadline, and would otherwise come every second.
+	// Cut the wait at the deadline, but not to less than a full backoff. Retries that count towards retry.attempts
+	// continue after the deadline, and would otherwise come every second. NotAfter cuts even a backoff short.
 	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
 	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)

@@ -101,8 +101,9 @@ func (j *Journal) Supersede() {
 // StartAttempt records that a worker may now call the pending step.
 func (j *Journal) StartAttempt() { j.Pending.Unrecorded = max(j.Pending.Unrecorded, 1) }
 
-// Finish stores the result of the pending step, and resets Pending for the next step. Unrecorded starts at 1, because
-// the running attempt may now call that step.
+// Finish stores the result of the pending step, so none of its calls has an unknown outcome any more. It resets
+// Pending, except for FirstCallAt and Failures. Unrecorded becomes 1, because the running attempt may now call the next
+// step.
 func (j *Journal) Finish(step string, r message.StepResult) {
 	steps := make(Steps, len(j.Steps)+1)
 	maps.Copy(steps, j.Steps)

@@ -11,7 +11,7 @@ import (
 // UsedRoute. That keeps the claim small, which matters because Cosmos DB charges for each write by the claim's size.
 type UsedRoute struct {
 	handler.Route     // the downstream, and how the idempotency key was sent
-	KeyRun        int `json:"keyRun,omitzero"` // the run in which a replay or repair chose a new key; 0 for the original key
+	KeyRun        int `json:"keyRun,omitzero"` // the run in which a replay or repair chose a new key, or 0
 }
 
 // NoteSent records in a workflow step's entry where its call went, and with which key. It does nothing for a

@@ -73,7 +73,8 @@ func (s Signal) digest() string {
 }
 
 // SignalCount returns how many signals the task has ever stored. A wake-up message carries the count from when it was
-// sent. If a worker reads a claim with a lower count, that read came from a lagging replica.
+// sent. If the claim has a higher count, the message is outdated. If it has a lower count, it was read from a lagging
+// replica.
 func (j *Journal) SignalCount() int { return j.Rounds.Removed + len(j.Signals) }
 
 // SignalByID returns the signal with the given id, or nil. A signal that was removed at the end of a round comes

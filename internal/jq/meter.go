@@ -24,7 +24,8 @@ const (
 	instructionsPerValue = 50
 	memoryPerValue       = 64
 
-	maxEncoded = 3 * MaxOutput // limits the output's worst-case size as JSON: with escapes, and each number in its longest form
+	// maxEncoded limits the output's worst-case size as JSON: with escapes, and each number in its longest form.
+	maxEncoded = 3 * MaxOutput
 	maxDepth   = 10_000
 )
 

@@ -128,8 +128,8 @@ func exactNumber(literal string) string {
 	return sign + "0." + digits + "e" + exponent.String()
 }
 
-// splitNumber splits a valid number into its sign, significant digits and exponent. For example, -12.50 is -0.125 ×
-// 10^2, and gives "-", "125" and 2. The digits have no leading or trailing zeros.
+// splitNumber splits a valid number into its sign, significant digits and exponent. The digits have no leading or
+// trailing zeros. For example, -12.50 is -0.125 × 10^2, and gives "-", "125" and 2.
 func splitNumber(literal string) (sign, digits string, exponent *big.Int) {
 	if rest, negative := strings.CutPrefix(literal, "-"); negative {
 		sign, literal = "-", rest

@@ -92,8 +92,8 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		err = r.extendWorkflow(ctx, current, &c)
 	}
 	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
-		// Do not resend: either the task is not abandoned, or its workflow's wait has not been over for ReconcileAge.
-		// Soon after a wait, the workflow's message is probably still queued.
+		// Resend only a task that no worker is running. Also allow ReconcileAge after the end of a workflow's wait,
+		// because its message is probably still queued.
 		return err
 	}
 	current.Execution = Extended(current.Execution, &c)

@@ -55,8 +55,8 @@ type passes struct {
 }
 
 // start adds a pass (paged query) over all due executions, unless one is open. If an earlier pass is unfinished, in
-// this replica or another, start also puts shorter passes at the front of the list. Those list only the executions that
-// have become due since the previous call of start, which thus need not wait for the long pass.
+// this replica or another, start also puts shorter passes at the front of the list. They list only the executions that
+// have become due since the previous call of start. Those executions then need not wait for the long pass.
 func (p *passes) start() {
 	if p.yielded || len(p.open) > 0 {
 		for _, by := range []execution.DueBy{execution.DueBySchedule, execution.DueByWait, execution.DueByAge} {

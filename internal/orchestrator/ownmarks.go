@@ -9,8 +9,8 @@ import (
 )
 
 // maxOwnMarks limits how many executions one process may have marked as unsent. Further tasks get outbox entries, which
-// cost more than a mark. The limit is needed because the relay resends every task whose mark is not cleared within
-// -relay-age, as happens after a crash.
+// cost more than a mark. The process must clear every mark within -relay-age, or the relay resends its task. The limit
+// also caps the duplicate sends after a crash.
 const maxOwnMarks = 5000
 
 // ownMarks tracks the executions that this process has marked as unsent, and that may still have the mark. If the

@@ -37,7 +37,8 @@ func (m Message) CheckOrdered() error {
 }
 
 // stream returns the name of the group within which the message is sent in order: its queue or topic, and its session
-// ID. Service Bus entity names ignore case. They contain no spaces, so a space is a safe separator.
+// ID. It lowercases the entity name, because Service Bus ignores its case. An entity name contains no spaces, so a
+// space is a safe separator.
 func (m Message) stream() string { return strings.ToLower(m.Entity) + " " + m.Session }
 
 func batchID(entries []Entry) string { return strings.TrimPrefix(entries[0].ID, IDPrefix) }

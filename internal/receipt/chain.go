@@ -60,8 +60,8 @@ func Follow(original Ref, lookup Lookup) Chain {
 			return c
 		case c.owns(r) && !c.marked(c.End):
 			if r.RepairOf != nil {
-				// This changes c.origin only if two rejected events were edited to the same body,
-				// and this mark was written for the other event.
+				// The mark may name another original. Either two rejected events were edited to the same body, or
+				// moveChain has linked the event to its present key.
 				c.origin = *r.RepairOf
 			}
 			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)

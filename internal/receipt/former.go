@@ -17,9 +17,9 @@ type Former struct {
 	SameKey bool
 }
 
-// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies. Another
-// process may apply the event under a former key just after this search. To detect that, findFormer reads the entity's
-// item first. The other process then changes the item's ETag, and the caller's conditional write fails.
+// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies. It reads
+// the entity's item before the receipts. If another process applies the event under a former key just after this
+// search, the item's ETag changes, so the caller's conditional write fails.
 func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	if len(r.event.Formers) > 0 && r.current == nil {
 		if err := r.item(ctx); err != nil {

@@ -39,7 +39,7 @@ type Event struct {
 	Version int64  // the entity's version after the event, or Unversioned
 	Digest  string // sha256:… over its canonical content
 	Digits  string // distinguishes events that differ only in long decimals, which Digest rounds; see message.Digits
-	Delta   int64  // optional: the amount that the event adds to the item; copied to Receipt.Delta
+	Delta   int64  // optional: the amount that the event adds; stored so that a skipped stale event can be corrected
 	Effect  Effect
 	Formers []Former // the event as earlier releases or settings derived it; a receipt may exist under their keys
 

@@ -18,8 +18,8 @@ const StandardCredits = 1000
 
 const (
 	// Operators' commands get 1/commandShare (20%) of the namespace's credits, and background work gets
-	// 1/backgroundShare (2%). Each can also save up its unused credits of the last burstTime, which adds a quarter. So
-	// in any second, a process spends at most 25% of the credits on commands, and at most 2.5% on background work.
+	// 1/backgroundShare (2%). Each can also save up unused credits for burstTime, a quarter of a second. So in any
+	// second, a process spends at most 25% of the credits on commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
 	burstTime                     = time.Second / 4
 

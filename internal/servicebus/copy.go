@@ -66,8 +66,8 @@ func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnot
 }
 
 // copyValue returns a copy of v that keeps its original AMQP type when go-amqp encodes it. Package amqpfilter replaces
-// the values that go-amqp cannot decode with placeholder strings. Those are copied unchanged, and amqpfilter restores
-// the values when the copy is sent.
+// the values that go-amqp cannot decode with strings, called stand-ins. Those are copied unchanged, and amqpfilter
+// restores the values when the copy is sent.
 func copyValue(v any) any {
 	switch v := v.(type) {
 	case nil:

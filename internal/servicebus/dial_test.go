@@ -114,8 +114,7 @@ func TestFilter_RetryAndReplayKeepTheValues(t *testing.T) {
 			if err != nil || len(dead) != 1 || dead[0].MessageID == "1" || dead[0].Properties["total"] != amqpvalue.Decimal("129.50") {
 				t.Fatalf("the dead letters are %.300v, %v; want the retry", dead, err)
 			}
-			// Resubmit on a new connection, to show that sending a decimal works on a connection that never received
-			// it.
+			// Resubmit on a new connection, to show that a connection can send a decimal that it never received.
 			other, err := w.dial("taskctl").Sender("orders")
 			w.Must(err)
 			w.Must(other.Resubmit(t.Context(), dead[0]))
@@ -159,8 +158,8 @@ func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 			w.Must(receiver.DeferMessage(ctx, received[0], nil))
 			deferred, err := receiver.ReceiveDeferredMessages(ctx, []int64{*received[0].SequenceNumber}, nil)
 			w.Must(err)
-			// This proves that the filter sent a real AMQP decimal. Had it sent the stand-in string unchanged, it would
-			// have escaped that string on receiving it, and the value would differ.
+			// The connection's filter must turn the stand-in string back into an AMQP decimal before sending. Had it
+			// sent the string, it would have escaped that string on receiving it, and the value would differ.
 			if got := deferred[0].ApplicationProperties["total"]; got != decimalStandIn {
 				t.Errorf("message %s has %q, want %q", deferred[0].MessageID, got, decimalStandIn)
 			}

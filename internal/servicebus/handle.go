@@ -134,7 +134,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		current.ConsecutiveFailures, current.Hops, current.NotAfter = s.ConsecutiveFailures, s.Hops, message.Latest(current.NotAfter, s.NotAfter)
 		current.Retries++
 		select {
-		case <-s.Wake: // the wait was ended early, so restart the backoff
+		case <-s.Wake: // the cause of the wait has changed, so restart the backoff
 			current.ConsecutiveFailures = min(current.ConsecutiveFailures, 1)
 		default:
 		}

@@ -28,8 +28,8 @@ func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) {
 	})
 }
 
-// The SDK must not enter a busy loop if a link is detached before its first message. A link can stay without a message
-// for long, for example while Receiver.Gate keeps the worker from receiving.
+// The SDK must not enter a busy loop if a link is detached before its first message. That message can take a long time
+// to come, for example while Receiver.Gate keeps the worker from receiving.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
 func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

@@ -94,7 +94,7 @@ type sweep struct {
 	locks       map[delivery.Ref][16]byte // lock tokens of the messages that were received and not settled
 	interrupted bool                      // a receive or a completion has failed
 	unconfirmed bool                      // a completion has failed, and may have been applied
-	hurry       time.Time                 // when pace stops waiting: halfway through the lock of the first received message
+	hurry       time.Time                 // when pace stops waiting: halfway through the first message's lock
 }
 
 // planSweep prepares one pass that removes the dead letters in refs, which must be sorted. It peeks to find their

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// sendPause is how long the worker stops scheduling retry messages after one has failed. Otherwise every retry
+	// sendPause is how long the worker stops scheduling retry messages after a failed send. Otherwise every retry
 	// could occupy a slot until its own send timed out. Meanwhile, messages stay locked and wait in this process.
 	sendPause    = 30 * time.Second
 	maxSendPause = 8 * time.Minute

@@ -61,9 +61,9 @@ const forgetAfter = 15 * time.Minute
 // closing the SDK's client frees them.
 const wornAfter = time.Hour
 
-// silentAfter is how long an attach (the AMQP request that opens a link) may go without a response. If it times out
-// after that, the link is next tried on a spare connection. A receiver must recover within a minute, and waiting for a
-// second timeout on the same connection could take too long.
+// If an attach (the AMQP request that opens a link) times out after waiting at least silentAfter, the link is next
+// tried on a spare connection. A receiver must recover within a minute, and waiting for a second timeout on the same
+// connection could take too long.
 const silentAfter = 8 * time.Second
 
 // needsSpare reports whether the link should be tried on a spare connection. That is so if it keeps failing on the

@@ -62,8 +62,8 @@ func maySucceedLater(err error) bool {
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
 // repeatSettlement retries a failed settlement for one lock duration, or until shutdown (servicebus/S3, S9). The
-// message keeps its slot meanwhile. A new delivery in that slot would compete with the settlement for the capacity of a
-// throttled namespace. A settlement in a session is not retried, because the session's next receiver gets the message
+// message keeps its slot meanwhile. A new delivery in that slot would compete with the settlement for the namespace's
+// throttling credits. A settlement in a session is not retried, because the session's next receiver gets the message
 // first.
 func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
 	if action == delivery.ScheduleRetry {

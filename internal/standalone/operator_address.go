@@ -118,7 +118,7 @@ func (o *Operator) locate(setup registry.Setup, to Address) *locator {
 //
 //  1. the started task that already has the signal,
 //  2. a running task,
-//  3. a placeholder claim, if a running task has the key but its message type is unknown,
+//  3. a placeholder claim, if a matching task may be running but could not be identified (l.unknown),
 //  4. a stopped task, which will reject the signal,
 //  5. a placeholder, which may not be stored yet.
 func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored, _ error) {
@@ -240,9 +240,9 @@ func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, e
 // stored. That worker has already added the task to the key index (see claim.KeyEntry). So forward reads the index
 // again and, if the task is there, moves s to it.
 func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	// If a running task's message type is unknown, s may stay in the placeholder for a while. The caller's next signal
-	// could reach the task first, if it is sent by claim id. Signals are sorted by their time of acceptance, in whole
-	// seconds, so wait a second to give the next signal a later time.
+	// If the task is running but was not identified, s may stay in the placeholder for a while. The caller's next
+	// signal could reach the task first, if it is sent by claim id. Signals are sorted by their time of acceptance, in
+	// whole seconds, so wait a second to give the next signal a later time.
 	if l.unknown {
 		if err := message.Pause(ctx, time.Second); err != nil {
 			return nil, err
@@ -292,7 +292,7 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 }
 
 // checkNotHandlerName returns an error if the caller seems to have passed a handler's name as the message type. For
-// example, the caller passes "ship", but workers have only recorded the type "OrderPlaced" for the handler "ship".
+// example, the caller passes "ship", but workers with -type ship have only recorded the message type "OrderPlaced".
 func (l *locator) checkNotHandlerName(ctx context.Context) error {
 	scopes, err := l.Records.Scopes(ctx)
 	var seen []string

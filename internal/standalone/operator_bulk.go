@@ -78,7 +78,7 @@ type bulkRun struct {
 	Action
 	o      *Operator
 	bulk   deadletter.Bulk[*Result] // its Plan and Discard must be set before run is called
-	oneRun bool                     // fail if a claim id in IDs selects a dead letter that is not from the claim's last run
+	oneRun bool                     // fail if a claim id in IDs has a dead letter that is not from its last run
 
 	// ahead counts the messages of the current queue that were read and are not yet being removed. A removal must lock
 	// them all to reach a later message.

@@ -36,7 +36,7 @@ type Selection struct {
 // from several runs. Nothing was changed.
 type SelectionError struct {
 	ID         string
-	AnotherRun bool // true: ID is a claim id with a dead letter that is not from its last run; false: ID matches nothing
+	AnotherRun bool // true: ID is a claim id with a dead letter that is not from its last run; false: no match
 	Key        bool // ID was interpreted as a key or claim id
 	Run        int  // the run number that the operator gave with the key; 0: any run
 }

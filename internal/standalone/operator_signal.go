@@ -33,9 +33,9 @@ type SignalRequest struct {
 type SignalError struct {
 	Err        error
 	Unexpected bool   // the value has none of the fields that the workflow expects; SignalRequest.Force skips this check
-	Temporary  bool   // the task may accept the signal after a replay, or once Workflow.Continue has removed old signals
+	Temporary  bool   // the task may accept the signal after a replay, or once Workflow.Continue removes old signals
 	Incomplete bool   // the signal may still take effect; repeat the request with the same key
-	State      string // if the signal was stored but its wake-up was not sent: a sentence that says so, without the cause
+	State      string // set if the signal was stored but its wake-up was not sent: Err's text without the cause
 
 	overtaken bool // between the read of its claim and the write, the task finished or ran out of room for signals
 }

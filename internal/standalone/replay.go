@@ -57,7 +57,7 @@ func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 	if len(refs) == 0 || p != nil && p.Container == refs[0].Container {
 		return false
 	}
-	// The route differs from the projection that rejected the event. With the repair property, that proves an edit.
+	// The event no longer goes to the projection that rejected it. With the repair property, that proves an edit.
 	// Without it, the message may be another subscription's dead letter, which a tool has resubmitted to the topic. To
 	// tell, route the type that the message had when it was rejected. If this consumer routes that type to the
 	// rejecting projection's container, then an edit has changed the route.

@@ -79,7 +79,7 @@ type BulkResponse struct {
 	Done    int          `json:"done"`
 	Skipped int          `json:"skipped"`
 	Failed  int          `json:"failed"`
-	Total   int          `json:"total,omitzero"` // an upper limit for the number of results of the whole action; only in the first response
+	Total   int          `json:"total,omitzero"` // the most results that the action can have; first response only
 	Results []BulkResult `json:"results"`
 	Next    *BulkRequest `json:"next,omitzero"`
 }

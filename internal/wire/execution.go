@@ -52,7 +52,7 @@ type Attempt struct {
 	End    string    `json:"end"`                   // how it ended; empty while it runs
 	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
 	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
-	Lease  int       `json:"leaseSeconds,omitzero"` // this attempt's lease duration; set only if the next attempt had a different one
+	Lease  int       `json:"leaseSeconds,omitzero"` // its lease duration, if the next attempt had a different one
 	KeyRun int       `json:"keyRun,omitzero"`       // the run in which a replay or repair chose new idempotency keys, if any
 
 	Wait  string `json:"wait,omitzero"`  // the sleep or wait for a signal with which the attempt ended

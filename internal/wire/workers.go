@@ -8,7 +8,7 @@ type Workers struct {
 	FormatVersion int        `json:"formatVersion"` // the database's format version
 	Workers       []Worker   `json:"workers"`
 	Unserved      []Unserved `json:"unserved"`
-	Warnings      []string   `json:"warnings,omitempty"` // why the lists may be incomplete, such as a queue that could not be checked
+	Warnings      []string   `json:"warnings,omitempty"` // why the lists may be incomplete, such as a failed check
 }
 
 // Worker describes a registered worker or projector. One that is no longer live is listed if it was the last to

@@ -21,7 +21,7 @@ func TestCancel_WaitingTaskMakesNoCall(t *testing.T) {
 		{outcomes{throttled}, 1, journal.EffectNone},
 		{outcomes{timedOut}, 1, journal.EffectUnknown},
 		{outcomes{succeeded, throttled}, 1, journal.EffectPartial},
-		{outcomes{rejected}, 2, journal.EffectNone}, // run 1 fails, and its replay (run 2) is cancelled before it starts
+		{outcomes{rejected}, 2, journal.EffectNone}, // run 1 fails, and its replay is cancelled before it starts
 	} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", "b")

@@ -15,10 +15,10 @@ import (
 type Former struct {
 	ID      string
 	Payload jsontext.Value
-	// SameKey reports that ID was derived from the same business key as the task's present id. A claim under ID then
-	// counts even if its payload differs. SameKey is false if release 0.2.0 decoded the message wrongly and so derived
-	// another key, for example by ignoring a CorrelationId that was not a string. Unrelated messages may share such a
-	// key.
+	// SameKey reports that ID was derived from the task's business key, perhaps in an older spelling. A claim under ID
+	// then counts even if its payload differs. SameKey is false if release 0.2.0 decoded the message wrongly and so
+	// derived another key, for example by ignoring a CorrelationId that was not a string. Unrelated messages may share
+	// such a key.
 	SameKey bool
 }
 
@@ -68,7 +68,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
-		//     The former claim is then cancelled, unless a signal or its compensations require it to run to its end.
+		//     The former claim is then cancelled, unless it must run to its end (see Claim.mustFinish in claim).
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
 		// A repair or replay must not repeat the effect of a resent message. So it treats the present claim as the same

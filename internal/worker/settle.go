@@ -129,7 +129,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		// This message is an extra copy from the reconciler, so drop it. WaitHandlerChanged is excluded because such a
 		// task may need several deliveries to reach a worker that still has its previous handler.
 		return delivery.Done()
-	case state.Reason != "": // this worker's handler is missing or has changed, so the task waits for another worker
+	case state.Reason != "": // this worker's handler does not match the claim, so wait for another worker
 		return a.retryWith(outageBackoff)
 	}
 	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(a.untilNextPoll(state))))

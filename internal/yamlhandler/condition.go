@@ -166,8 +166,8 @@ func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
 	// Eval may have to wait for other evaluations. Ignore cancellation, or a timeout during that wait would discard a
 	// response that has already arrived.
 	v, err := e.Eval(context.WithoutCancel(ctx), in)
-	// jq treats 0, "", [] and {} as true. Reject these results. Otherwise a lookup with the condition '.body.items |
-	// length' would report the effect as found although the list is empty.
+	// jq treats 0, "", [] and {} as true. Reject these results. Otherwise a lookup with the condition
+	// '.body.items | length' would report the effect as found although the list is empty.
 	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
 		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
 	}

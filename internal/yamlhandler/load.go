@@ -154,7 +154,7 @@ type Request struct {
 	Idempotent bool
 	Header     string         // the header that carries the key, if any
 	BodyField  string         // JSON pointer to the body field that carries the key, if any
-	Scheme     Scheme         // if set, makes the call idempotent without Header or BodyField
+	Scheme     Scheme         // if set, decides where the key goes, instead of the YAML header and bodyField
 	Form       Form           // how the key is written
 	KeyWindow  time.Duration  // how long the downstream retains the key
 	Statuses   httpcall.Rules // how the downstream marks a response as "still running" or "replayed for this key"

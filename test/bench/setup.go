@@ -35,7 +35,7 @@ type setup struct {
 	plain      bool   // the messages are plain JSON, without the orchestrator's envelope
 	bare       bool   // the worker is started without YAML handlers and without -id
 	remote     bool   // the worker connects through proxies that add network latency
-	taskType   string // the type of the tasks; defaults to the package's constant of the same name
+	taskType   string // the type of the tasks; defaults to the constant taskType
 }
 
 // compareSaturated compares CPU-bound workers. The setups alternate in short time slices, because the noise

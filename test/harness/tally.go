@@ -230,7 +230,9 @@ func (t *tally) own(e event, j *job) {
 // it is correct, because a call with an unknown outcome must not be repeated.
 type sum struct {
 	tasks, effects int // excluding dead-lettered non-idempotent tasks
-	lost, doubled  int // lost: tasks neither cleanly completed nor in "dead"; doubled: any task with several effects
+	// lost counts the tasks that did not complete cleanly, except those counted in dead. doubled counts all tasks that
+	// had more than one effect.
+	lost, doubled int
 
 	dead            map[string]int // dead-lettered non-idempotent tasks, by reason
 	deadWith        int            // how many of the dead-lettered non-idempotent tasks had an effect

@@ -87,8 +87,8 @@ func (m *model) call(s state, w int) {
 }
 
 // expire emits the step in which a worker skips its call because the message has expired (worker/W9). In the product
-// that happens only on an existing queue, where an operator replays the dead letter. The model has an orchestrator, so
-// there the reconciler examines the dead letter instead.
+// that happens only on an existing queue, where an operator replays the dead letter. In the model, the reconciler
+// examines the dead letter instead.
 func (m *model) expire(s state, w int) {
 	if !m.rules.expiresAnyTask && m.rules.effect(m.records.list[s.slot[w].view].claim()) != journal.EffectNone {
 		return

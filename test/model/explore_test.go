@@ -34,7 +34,7 @@ type model struct {
 	maxRedispatch uint8
 	deliveryCost  uint8 // how much a delivery counts towards maxDeliveries; 0 in the liveness check
 	faultless     bool
-	respells      bool      // a repair changes only how a number is written (2.0 as 2), so the fingerprint stays the same
+	respells      bool      // a repair only rewrites a number (2.0 as 2), so the fingerprint stays the same
 	repairs       bool      // the second run may be a repair or a resubmit
 	wanted        violation // the violation that a mutant must cause; see checks
 

@@ -40,7 +40,7 @@ func (s *state) marked() bool {
 }
 
 // mark emits the steps for an execution that is marked as unsent (orchestrator/O9). Without a fault, the model sends
-// the task and clears the mark in one step. The product may clear the mark only when the task finishes, but that
+// the task and clears the mark in one step. The product may instead leave the mark until the task finishes, but that
 // behaves the same, so it is not modelled separately.
 func (m *model) mark(s state) {
 	if t := s; s.lateClear {

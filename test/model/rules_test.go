@@ -35,7 +35,7 @@ type rules struct {
 	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
 	notFound             op      // the write that follows a lookup which finds nothing
 	pollTimeout          outcome // the failure when polling reaches the deadline
-	exchangesMark        bool    // an outbox entry replaces an execution's unsent mark if its task may not have been sent
+	exchangesMark        bool    // an outbox entry replaces the unsent mark if the task may not have been sent
 	assertionWaits       bool    // every replay with an assertion waits until no call can be in flight
 }
 

@@ -23,8 +23,8 @@ func (s *flowState) replay(message flowMessage) {
 }
 
 // repair lets an operator replay or resolve a failed run. That counts towards the model's limit of runs, not its limit
-// of faults. The operator makes no mistakes: they wait for calls in flight, resolve only a step that was applied, and
-// assert "not applied" only for a step that was not.
+// of faults. The operator makes no mistakes: they resolve only a step that was applied, and assert "not applied" only
+// for a step that was not. Every action except a plain replay waits until no call is in flight.
 func (m *flowModel) repair(s flowState, c *claim.Claim) {
 	if !m.runsLeft(&s) || m.wakesExisting() && !s.reported {
 		return

@@ -169,7 +169,8 @@ var operatedWorkflowScenarios = []scenario{
 			_, err := s.resolve("a", resolution{ref: "pay-7", step: "charge"})
 			s.rejected("the resolve of a step", err)
 			s.downtime(time.Hour)
-			s.must(s.replay("a", replay{asserted: true})) // wrongly asserts that nothing was applied, so "charge" runs again
+			// Wrongly assert that nothing was applied, so that "charge" runs again.
+			s.must(s.replay("a", replay{asserted: true}))
 			s.awaitCalls("charge", 2)
 			time.Sleep(time.Minute)
 			s.downtime(2 * day)

@@ -7,8 +7,8 @@ import (
 	"reflect"
 )
 
-// Differences describes each setting whose value differs between a and b. It skips a setting that is unset in either.
-// Default values are defined in several places, and tests use Differences to check that they agree.
+// Differences describes each setting whose value differs between a and b. It skips a setting that is unknown (has no
+// Name) in either. Default values are defined in several places, and tests use Differences to check that they agree.
 func Differences[T any](a, b T) []string {
 	var found []string
 	compare(reflect.ValueOf(a), reflect.ValueOf(b), &found)

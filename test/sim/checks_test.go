@@ -15,7 +15,7 @@ const (
 	checkOnce     = "ONCE"     // the downstream applies no effect twice
 	checkMessages = "MESSAGES" // the queue holds only a limited number of messages for one task
 	checkReleased = "RELEASED" // a worker requests no message that it does not handle; see checkReleases
-	checkEnds     = "ENDS"     // every uncancelled task and fan-out finishes if the operator follows the runbook
+	checkEnds     = "ENDS"     // following the product's advice finishes every uncancelled task and fan-out
 )
 
 func init() {

@@ -7,7 +7,7 @@ import (
 
 // The checks of task types that are a fixed list of steps.
 const (
-	checkNone  = "NONE"  // the effect "none" means that no step was applied, and "partial" that only the reported ones were
+	checkNone  = "NONE"  // if the reported effect is "none" or "partial", only the reported steps were applied
 	checkSteps = "STEPS" // the downstream has applied every step of a task that is reported as COMPLETED
 )
 

@@ -109,7 +109,7 @@ type advisedOperator struct {
 	failures  map[string]*failureSeen
 	confirmed map[string]resolution // the latest resolve of each task
 	replayed  map[string]time.Time  // when a replay of each task was last requested
-	doubted   time.Time             // when a request last failed with an unknown outcome
+	doubted   time.Time             // the time of the last failed request that may still take effect
 
 	resolved      map[string]bool // the tasks for which the operator has requested a resolve
 	asserted      map[string]bool // the effects, by effectID, that the operator has asserted were not applied

@@ -13,8 +13,8 @@ import (
 )
 
 // A projection rejects an event twice. Then -type-from is set, which changes the event's key, but the two dead letters
-// keep the old key. The test then sends duplicates and repairs in various orders. Only one version of it may be
-// applied (receipt/R12, receipt/R13).
+// keep the old key. The test then sends duplicates and repairs in various orders. Only one version of the event
+// may be applied (receipt/R12, receipt/R13).
 func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
 	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {

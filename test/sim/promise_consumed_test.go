@@ -36,7 +36,7 @@ func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
 		return removed || s.receivedEarlier(versions, sent)
 	})
 	for n, e := range r.journal {
-		// If e is a wait, it must not have left a matching signal unconsumed that was accepted before this time.
+		// If e is a wait, it must not have skipped a matching signal that was accepted before this time.
 		var before time.Time
 		switch consumed := slices.IndexFunc(waiting, func(sent sentSignal) bool { return strconv.Quote(sent.Value) == string(e.Value) }); {
 		case e.Outcome == "received" && consumed >= 0:

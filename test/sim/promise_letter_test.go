@@ -22,7 +22,7 @@ type backlogPlan struct{ FromRun map[string]int }
 
 // letterWatch is the state of checkLetter. Only the operator's goroutine uses it.
 type letterWatch struct {
-	seen    map[string]taskReport // for each task, the report in which its latest failure was first seen once the faults had ended
+	seen    map[string]taskReport // by task: the first report, after the faults, that shows its latest failure
 	checked map[string]bool
 	// prompt has, for each task, the latest run that got a stricter check: its dead letter must exist within seconds of
 	// the failure, not just within letterDelay. That check runs only if no faults are injected into Azure.

@@ -31,9 +31,9 @@ type simulation struct {
 
 	records   sync.Mutex // guards the field checked and the fields below; never held while waiting
 	submitted map[string]bool
-	closed    map[string]bool       // tasks whose reports are final, because their claims may expire during a long sleep
+	closed    map[string]bool       // tasks whose reports are final, because their claims may expire in a long sleep
 	reports   map[string]taskReport // the latest report of each task and fan-out
-	cancelled map[string]time.Time  // by task or fan-out: the time of its first successful cancel request
+	cancelled map[string]time.Time  // by task or fan-out: when it starts to count as cancelled; see cancelSucceeded
 	acted     map[string][]string   // by task: the features that have affected it
 }
 

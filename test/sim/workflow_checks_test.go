@@ -12,7 +12,7 @@ import (
 // The checks of workflows.
 const (
 	checkTrail    = "TRAIL"    // each rerun of a workflow function sees the same step outcomes, which match what happened
-	checkRejected = "REJECTED" // RunStep fails only if the step was finally rejected and certainly not applied
+	checkRejected = "REJECTED" // RunStep returns an error only if the step is finally rejected and surely not applied
 	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
 	checkEffect   = "EFFECT"   // the effect that a finished run reports agrees with what the downstream applied
 	checkTimer    = "TIMER"    // no sleep or timeout ends early

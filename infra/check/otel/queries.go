@@ -101,8 +101,8 @@ func (in *Ingestion) Missing(queries []string) (missing []string) {
 }
 
 // DeadLetters adds up the exported rows of the dead-letter counter for a reason, as the alerts do. The result "final"
-// reports whether the process has exported its metrics again since the first such row. Wait for that: a counter that is
-// wrongly cumulative repeats its value in each export, and only then is the sum too large.
+// reports whether the process has exported its metrics again since the first such row. Check the sum only once final is
+// true: a counter that wrongly exports its running total looks correct until its second export.
 func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

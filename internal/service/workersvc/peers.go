@@ -40,8 +40,8 @@ func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 }
 
 // lookUp is called for a task that this worker cannot run. It returns how many live workers of this source have a
-// handler for taskType, and how many are live in total. Unlike count, if no live worker has the handler, it also counts
-// one that had it and has stopped so recently that it may be restarting.
+// handler for taskType, and how many are live in total. It differs from count if no live worker has the handler: it
+// then also counts a worker that had the handler and may be restarting.
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	fleet, err := p.readSince(ctx, since)
 	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
