@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/typestate"
 	"oneeffect/internal/wire"
 )
 
@@ -36,6 +34,7 @@ type Offers struct {
 	AssertLater  string // why an operator cannot yet assert that the call was not applied
 	Barred       bool   // no replay or resolve can start another run
 	Wake         bool   // a signal is stored, but its wake-up may be lost; repeating the signal resends it
+	Queued       bool   // an operator has requested the task's next run, and no worker has started it
 	CannotSend   error  // why messages cannot be sent; if set, actions that send one are not offered
 
 	Correction wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
@@ -100,6 +99,7 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
 		o = Offers{Verdict: o.Verdict, Why: o.Why, Compensation: o.Compensation, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
 	}
+	o.Queued = m.RunQueued()
 	return Situation{v, o}
 }
 
@@ -118,24 +118,9 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 	return SituationOfMessage(m, source)
 }
 
-// AdviceIfHeld returns the advice for a FAILED claim without a dead letter, while a pause, an outage or a
-// Retry-After holds back its type. The task may have been replayed already, because the claim changes only when a
-// worker starts the replay. It returns "" if the type is not held back.
-func AdviceIfHeld(states typestate.States, source, taskType string) string {
-	var hold string
-	switch open := states.Of(source).Breakers(taskType); {
-	case states.Paused(taskType):
-		hold = "is paused"
-	case len(open) == 0:
-		return ""
-	case open[0].State == typestate.Throttled:
-		hold = "waits for the downstream's Retry-After"
-	default:
-		hold = "has an open circuit breaker"
-	}
-	return fmt.Sprintf("the task has no dead letter, and a replay or resolve may be queued: type %q %s, so the task reads FAILED until a worker starts it; "+
-		"do not send the work another way, and check again once the type runs", taskType, hold)
-}
+// AdviceWhileQueued is the advice for NextWait.
+const AdviceWhileQueued = "its next run is queued, and it reads FAILED until a worker starts that run: do not do or send the work another way; " +
+	"if it does not start, check for stopped workers, a pause or an outage; the list of dead letters shows it as overdue if its message is lost"
 
 // Next is the first thing that an operator should do about a task.
 type Next int
@@ -145,6 +130,7 @@ const (
 	NextNothing Next = iota
 	NextSignal       // send the awaited signal
 	NextWake         // the wake-up message may be lost: send the same signal again, unless the workflow continues soon
+	NextWait         // wait for a worker to start the queued run
 	NextCheck        // check in the downstream whether the call was applied, then resolve or replay with an assertion
 	NextUnblock      // fix what prevents messages from being sent to the workers; see Offers.CannotSend
 	NextDiscard      // discard the dead letter, because its work is done
@@ -162,6 +148,8 @@ func (s Situation) Next() Next {
 		return NextWake
 	case o.Verdict == "", s.Discarded:
 		return NextNothing
+	case o.Queued:
+		return NextWait
 	case o.Assert, o.Resolve && !o.Replay && s.Effect == journal.EffectUnknown:
 		return NextCheck
 	case o.CannotSend != nil:

@@ -115,7 +115,8 @@ type Document struct {
 	// Origin holds the consumer name, type and key from which the claim's id was derived. It is set only for a message
 	// of an existing queue.
 	Origin *Origin `json:"origin,omitzero"`
-	// Waiting records why a released claim waits. It also records that an operator has discarded the claim's message.
+	// Waiting records why a released claim waits. On an existing queue, it also records that an operator has
+	// discarded or replayed the task's message.
 	Waiting *Waiting `json:"waiting,omitzero"`
 	// Warning is the newest warning about a result, such as that it could not be encoded.
 	Warning string `json:"warning,omitzero"`

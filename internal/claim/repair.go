@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
@@ -82,6 +84,14 @@ func (c *Claim) RepairedIn() int {
 		return 0
 	}
 	return c.Repairs[len(c.Repairs)-1].Run
+}
+
+// Replaced reports whether a repair has replaced this payload, in a claim of an existing queue.
+func (c *Claim) Replaced(payload jsontext.Value) bool {
+	return slices.ContainsFunc(c.Repairs, func(p Repair) bool {
+		before := Claim{Fingerprint: p.Fingerprint, Digits: p.Digits}
+		return before.Matches("", payload)
+	})
 }
 
 func (r *Request) hasPayload(fingerprint, digits string) bool {

@@ -174,7 +174,7 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
-	next.Waiting = nil // if an operator had discarded the task, Waiting recorded that; see Claim.Discarded
+	next.Waiting = nil // the resolve supersedes an earlier discard or replay, which this field records
 	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next

@@ -10,7 +10,6 @@ import (
 
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
 )
@@ -46,11 +45,11 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		resend = "send the message again with the same type and the repaired payload"
 	}
 	failed, mayBeQueued := r.Claim.Status == claim.StatusFailed, backlogErr != nil || !backlog.IsZero()
-	switch held := adviceIfHeld(ctx, db, op.Source, r.Claim); {
+	switch {
 	case r.Claim.Discarded():
 		return status + ", and an operator has discarded it: only if you still need it, " + resend
-	case failed && held != "":
-		return held
+	case r.Claim.QueuedRun() != nil:
+		return api.AdviceWhileQueued
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
 	case failed: // the queue looks empty, but a replay that a worker has postponed does not show in Bus.Oldest
@@ -59,13 +58,6 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return status + ", and its message is overdue: " + resend
 	}
 	return status + ", and needs no replay or resolve: " + get
-}
-
-// adviceIfHeld returns the advice for a failed task whose type is held back by a pause or an outage, or "" if the
-// type is not held back.
-func adviceIfHeld(ctx context.Context, db *cosmos.Database, source standalone.Source, c *claim.Claim) string {
-	states, _ := db.Types().States(ctx) // after an error, the caller's usual advice applies
-	return api.AdviceIfHeld(states, source.Entity(), c.TaskType)
 }
 
 // overdueView is the JSON form of an overdue claim, whose message seems to be lost.

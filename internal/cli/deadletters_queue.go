@@ -130,12 +130,7 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
 	}
 	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
-		// --key may match dead letters with different payloads. It is then unclear which one --new-key should run.
-		if o.NewKey && !b.alias && len(a.IDs) == 0 && b.filter.Key != "" {
-			if err := op.CheckOnePayload(c.Context(), a.Selection); err != nil {
-				return deadletter.Progress{}, err
-			}
-		}
+		a.OnePayload = !b.alias && b.filter.Key != "" // as with a key argument, the operator may mean the task or its correction
 		return op.Replay(c.Context(), a, o)
 	})
 }

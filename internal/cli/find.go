@@ -266,6 +266,8 @@ func (r foundRecord) outcome() []string {
 		text += "; " + c.Failure.Reason + detail(c.Failure.Description)
 		if c.Discarded() {
 			advice = "; an operator discarded it: a resend recreates its dead letter"
+		} else if queued := c.QueuedRun(); queued != nil {
+			advice = "; a " + queued.Reason + " was sent, and has not started"
 		} else {
 			text += "; this status stays until a replay starts"
 		}

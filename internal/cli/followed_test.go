@@ -61,7 +61,9 @@ func TestNoDeadLetter_AdvisesAResendOnlyIfTheMessageIsGone(t *testing.T) {
 	s.expectOnly(t, resolve+"late", command.ExitFailed, "and its message is overdue: "+resend)
 	// No worker receives the replayed message, so the second replay finds the task still FAILED.
 	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed")
-	s.expectOnly(t, replay+"rejected --new-key", command.ExitFailed, "its task is FAILED in run 1 until a worker starts its replay, which may be queued", resend)
+	s.expectOnly(t, replay+"rejected --new-key", command.ExitFailed, "its next run is queued", resend)
+	// The queued message could also be a replay of this task by another tool, which the claim does not record.
+	s.expectOnly(t, resolve+"lost", command.ExitFailed, "its task is FAILED in run 1 until a worker starts its replay, which may be queued", resend)
 }
 
 func TestNoDeadLetter_AdvisesTheRepairedPayload(t *testing.T) {
@@ -233,7 +235,7 @@ func TestThrottling_IsReportedWhileASendIsRepeated(t *testing.T) {
 func TestFind_OffersNoCommandWhileAReplayIsHeld(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`)
-	const replay, held = "dead-letters replay rejected --queue=shop --new-key --reason=r", `no dead letter, and a replay or resolve may be queued: type "ship" is paused`
+	const replay, held = "dead-letters replay rejected --queue=shop --new-key --reason=r", "its next run is queued"
 	s.Must(s.OpenCosmos("operator").Types().SetPause(t.Context(), typestate.Pause{Type: "ship", Paused: true, At: time.Now()}))
 	s.expectOnly(t, "find rejected", command.ExitOK, "taskctl dead-letters replay rejected", held)
 	s.expectOnly(t, replay, command.ExitOK, "replayed")

@@ -112,6 +112,8 @@ func (t namedTask) next() (lines []string) {
 	case api.NextWake:
 		return []string{"its signal is stored; if no worker continues within a minute, the wake-up was not sent, so repeat it, with the same --idempotency-key if you have that: " +
 			commandLine("signal", []string{t.name, t.ArrivedSignal(), "VALUE"}, t.sourceFlags)}
+	case api.NextWait:
+		return []string{api.AdviceWhileQueued}
 	case api.NextCheck:
 		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
 		offer(o.Resolve, "if it is there"+like, "resolve", resolve...)
@@ -149,12 +151,17 @@ func (t namedTask) next() (lines []string) {
 	switch {
 	case o.AssertLater != "":
 		lines = append(lines, "an assertion is rejected for now, because "+o.AssertLater)
-	case errors.Is(o.CannotSend, standalone.ErrNoTarget):
-		lines = append(lines, fmt.Sprintf("it cannot run again yet, because %v: %s", o.CannotSend, standalone.UseRetryQueue))
 	case o.CannotSend != nil:
-		lines = append(lines, fmt.Sprint("it cannot run again yet, because ", o.CannotSend))
+		lines = append(lines, "it cannot run again yet, because "+whyCannotSend(o.CannotSend))
 	}
 	return lines
+}
+
+func whyCannotSend(err error) string {
+	if errors.Is(err, standalone.ErrNoTarget) {
+		return err.Error() + ": " + standalone.UseRetryQueue
+	}
+	return err.Error()
 }
 
 func whenToDiscard(o api.Offers) string {

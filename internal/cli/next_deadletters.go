@@ -21,7 +21,7 @@ import (
 const peekTimeout = 10 * time.Second
 
 // nextOfClaim returns the advice for a task of an existing queue. For a failed task, it also peeks at the dead
-// letters, because the claim shows neither a corrected message from the producer nor a replay that is still queued.
+// letters, because the claim shows neither a corrected message from the producer nor a replay that was dead-lettered.
 func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) []string {
 	t, c, op := s.namedClaim(stored, name), &stored.Claim, s.operator
 	_, localStore := process.OnLoopback(a.Endpoint)
@@ -46,48 +46,45 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	defer func() { _ = bus.Close(ctx) }() // an error is harmless, because the client has only peeked
 	op.Consumer, op.Bus, op.Claims, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), a.StoreLimit
 
-	// First search only for dead letters that reused the task's key with another payload. A search for all of the
-	// task's dead letters costs more: it may scan every claim, to identify the messages that Service Bus itself
-	// dead-lettered.
-	held := adviceIfHeld(ctx, db, op.Source, c)
-	found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{Reason: message.IdempotencyKeyReused})
-	if err == nil && (len(found.conflicts) > 0 || held != "") {
-		found, err = deadLettersOf(ctx, op, c.ID, deadletter.Filter{})
+	// Reading all of the task's dead letters can be costly: it may scan every claim, to identify the messages that
+	// Service Bus itself dead-lettered. So unless a run is queued, first check whether any message has reused the key.
+	if !t.Offers.Queued {
+		switch found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{Reason: message.IdempotencyKeyReused}); {
+		case err != nil:
+			return unchecked
+		case len(found.all) == 0:
+			return t.next()
+		}
 	}
-	switch {
-	case err != nil:
+	found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{})
+	if err != nil {
 		return unchecked
-	case held != "" && len(found.own) == 0 && !c.Discarded():
-		return []string{held}
-	case held != "":
-		return slices.Insert(found.next(t), 0, replayMayBeHeld)
 	}
 	return found.next(t)
 }
 
-// replayMayBeHeld is needed because a task can have several dead letters. After one is replayed, the others remain,
-// and the claim stays FAILED until a worker starts the replay.
-const replayMayBeHeld = "a pause or outage holds back this type, so an earlier replay or correction may still be queued: if so, do nothing more until the type runs again"
-
 // claimLetters summarises the dead letters of one claim.
 type claimLetters struct {
-	own       []string           // the IDs of the failed task's dead letters
-	lastRun   []string           // the IDs in own that belong to the task's last run
-	conflicts []string           // the IDs of the messages that have the task's key, but another payload
-	newest    deadletter.Message // the message in conflicts that was sent last
+	all      []string // the IDs of all of them
+	lastRun  []string // the IDs of those that the task's last run left
+	returned string   // the ID of a replay that was dead-lettered before its run started
+
+	corrections int                // how many have a payload that the task has never had
+	newest      deadletter.Message // the correction that was sent last
 }
 
 func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string, filter deadletter.Filter) (found claimLetters, err error) {
 	err = op.Each(ctx, standalone.Selection{IDs: []string{claimID}, Filter: filter}, func(m deadletter.Message) error {
-		if m.Reason == message.IdempotencyKeyReused {
-			found.conflicts = append(found.conflicts, m.ID)
+		found.all = append(found.all, m.ID)
+		switch {
+		case m.Returned():
+			found.returned = m.ID
+		case m.Reason == message.IdempotencyKeyReused && !m.HasReplacedPayload && !m.HasRepairedPayload:
+			found.corrections++
 			if !m.OriginalEnqueuedAt.Before(found.newest.OriginalEnqueuedAt) {
 				found.newest = m
 			}
-			return nil
-		}
-		found.own = append(found.own, m.ID)
-		if !m.NeverRan() && !m.OfAnotherRun() {
+		case !m.NeverRan() && !m.OfAnotherRun():
 			found.lastRun = append(found.lastRun, m.ID)
 		}
 		return nil
@@ -95,33 +92,43 @@ func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string,
 	return found, err
 }
 
-// next returns the advice for the failed task t. If a message has t's key but another payload, the advice on that
-// message comes first.
-func (l claimLetters) next(t namedTask) (lines []string) {
-	if len(l.conflicts) == 0 {
+// next returns the advice for the failed task t, to which the dead letters belong.
+func (l claimLetters) next(t namedTask) []string {
+	t.letters = l.lastRun
+	switch {
+	case l.returned != "":
+		return []string{"its replay was dead-lettered before it could start; to see why: " + t.commandByID([]string{l.returned}, "dead-letters show")}
+	case t.Offers.Queued && len(l.all) > 0:
+		return append(t.next(), "only if the queued message was lost, replay one of its dead letters by ID: "+listByKey(t.Key, t.sourceFlags))
+	case l.corrections == 0:
 		return t.next()
+	case len(l.lastRun) == 0:
+		return l.nextOfCorrection(t)
 	}
-	if len(l.conflicts) > 1 {
-		lines = append(lines, fmt.Sprintf("%d messages conflict with the task, and the newest follows; to see all: %s", len(l.conflicts), listByKey(t.Key, t.sourceFlags)))
+	return slices.Concat(l.nextOfCorrection(t), []string{"the rest applies only if you keep the payload that failed"}, t.next())
+}
+
+// nextOfCorrection returns the advice for the newest message that has t's key but another payload.
+func (l claimLetters) nextOfCorrection(t namedTask) (lines []string) {
+	if l.corrections > 1 {
+		lines = append(lines, fmt.Sprintf("%d messages conflict with the task, and the newest follows; to see all: %s", l.corrections, listByKey(t.Key, t.sourceFlags)))
 	}
 	newest := []string{l.newest.ID}
 	lines = append(lines, fmt.Sprintf("a message with this key and another payload was sent at %s; read whether it is a correction or outdated: %s",
 		formatTime(l.newest.OriginalEnqueuedAt), t.commandByID(newest, "dead-letters show")))
 	discard := t.commandByID(newest, "dead-letters discard", reasonFlag)
-	if err := cmp.Or(l.newest.Repairable(), t.Offers.CannotSend); err != nil {
-		lines = append(lines, fmt.Sprintf("it cannot replace the payload, because %v; when you no longer need it: %s", err, discard))
-	} else {
+	switch err := l.newest.Repairable(); {
+	case err != nil:
+		return append(lines, fmt.Sprintf("it cannot replace the payload, because %v; when you no longer need it: %s", err, discard))
+	case t.Offers.CannotSend != nil:
+		lines = append(lines, "if it corrects the task, keep it; it cannot run yet, because "+whyCannotSend(t.Offers.CannotSend))
+	default:
 		lines = append(lines, "if it corrects the task, run it instead: "+t.commandByID(newest, "dead-letters replay", "--new-key", reasonFlag))
-		if others := slices.DeleteFunc(slices.Concat(l.own, l.conflicts), func(id string) bool { return id == l.newest.ID }); len(others) > 0 {
+		if others := slices.DeleteFunc(slices.Clone(l.all), func(id string) bool { return id == l.newest.ID }); len(others) > 0 {
 			lines = append(lines, "and then remove the payloads that it replaces: "+t.commandByID(others, "dead-letters discard", reasonFlag))
 		}
-		lines = append(lines, "if it does not correct the task: "+discard)
 	}
-	if len(l.lastRun) == 0 {
-		return lines
-	}
-	t.letters = l.lastRun
-	return slices.Concat(lines, []string{"the rest applies only if you keep the payload that failed"}, t.next())
+	return append(lines, "if it does not correct the task, discard it, and run find again: "+discard)
 }
 
 // commandByID returns the taskctl command line that applies a subcommand to the dead letters with the given IDs.

@@ -3,10 +3,12 @@ package cli
 import (
 	"strings"
 	"testing"
-	"time"
 
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/typestate"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/standalone"
 )
 
 // advised runs a command, and returns the arguments of the command that it suggests in the line starting with prefix.
@@ -35,7 +37,7 @@ func TestNext_OffersTheNewestCorrection(t *testing.T) {
 		})
 	}
 	runCases(t, s.env, []commandCase{
-		{"dead-letters replay --key=rejected --failure=IdempotencyKeyReused --new-key --queue=shop --reason=r", command.ExitFailed, "2, 3 have the key"},
+		{"dead-letters replay --key=rejected --failure=IdempotencyKeyReused --new-key --queue=shop --reason=r", command.ExitFailed, "2, 3 have the same key"},
 		{advised(t, s, "find rejected", "and then remove"), command.ExitOK, "1 rejected ship DownstreamRejected discarded checked 2 rejected ship IdempotencyKeyReused discarded"},
 	})
 	runCases(t, s.env, []commandCase{{advised(t, s, "find rejected", "if it corrects"), command.ExitOK, "3 rejected ship IdempotencyKeyReused replayed"}})
@@ -74,14 +76,78 @@ func TestNext_LeadsFromAListToMessagesThatNeverRan(t *testing.T) {
 	})
 }
 
-func TestNext_WarnsOfAReplayThatAPauseHolds(t *testing.T) {
+func TestNext_OffersNothingElseWhileARunIsQueued(t *testing.T) {
 	t.Parallel()
-	for advice, want := range map[string]string{"if it corrects": replayMayBeHeld, "once the cause is fixed": "a replay or resolve may be queued"} {
-		s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`)
-		s.Must(s.OpenCosmos("operator").Types().SetPause(t.Context(), typestate.Pause{Type: "ship", Paused: true, At: time.Now()}))
-		runCases(t, s.env, []commandCase{
-			{advised(t, s, "find rejected", advice), command.ExitOK, "replayed"},
-			{"find rejected", command.ExitOK, want},
-		})
+	const replay = "dead-letters replay --queue=shop --reason=r "
+	for advice, other := range map[string]string{"if it corrects": "--all", "once the cause is fixed": "--sequence=2 --new-key --dry-run"} {
+		s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`)
+		s.expectOnly(t, advised(t, s, "find rejected", advice), command.ExitOK, "replayed", "queued")
+		s.expectOnly(t, "find rejected", command.ExitOK, api.AdviceWhileQueued, "dead-letters replay")
+		s.expectOnly(t, replay+other, command.ExitOK, "a queued", "DownstreamRejected replayed")
+		s.expectOnly(t, "dead-letters discard --all --queue=shop --reason=r", command.ExitOK, "discarded")
+		s.expectOnly(t, "find rejected", command.ExitOK, api.AdviceWhileQueued, "discarded", "taskctl")
+	}
+}
+
+func TestNext_WaitsForTheStepsAfterAResolve(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `order {"id":"7"}`)
+	s.expectOnly(t, `resolve 7 --queue=shop --result-ref=r --value={"chargeId":"1"} --reason=r`, command.ExitOK, "remaining steps")
+	s.expectOnly(t, "find 7", command.ExitOK, api.AdviceWhileQueued, "taskctl")
+}
+
+func TestNext_IgnoresADuplicateOfAReplacedPayload(t *testing.T) {
+	t.Parallel()
+	const replaced = `{"id":"rejected","n":0}`
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, "ship "+replaced)
+	record := s.OpenCosmos("worker").Claims().Record(standalone.ClaimID("shop", "ship", "rejected"))
+	stored, err := record.Read(t.Context())
+	s.Must(err)
+	fingerprint, err := claim.Fingerprint("", []byte(replaced))
+	s.Must(err)
+	stored.Claim.Repairs = []claim.Repair{{Run: 1, Fingerprint: fingerprint}}
+	_, err = record.Replace(t.Context(), stored.Claim, stored.ETag)
+	s.Must(err)
+
+	s.expectOnly(t, advised(t, s, "find rejected", "a message with this key")+" --body", command.ExitOK, `"n":2`)
+	s.expectOnly(t, "dead-letters show --sequence=3 --queue=shop", command.ExitOK, "late duplicate")
+	got := replayConflicts(t, s)
+	if got.code != command.ExitOK || strings.Count(got.out, "replayed") != 1 || !strings.Contains(got.errOut, "a repair has replaced their payloads") {
+		t.Errorf("got %+v, want only the correction replayed", got)
+	}
+}
+
+func replayConflicts(t *testing.T, s *system) result {
+	t.Helper()
+	return taskctl(t, s.env, "dead-letters", "replay", "--verdict=payload conflict", "--new-key", "--queue=shop", "--reason=r")
+}
+
+func TestReplay_NeverChoosesBetweenCorrections(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`, `ship {"id":"rejected","n":3}`)
+	if got := replayConflicts(t, s); got.code != command.ExitFailed || strings.Contains(got.out, "replayed") {
+		t.Errorf("got %+v, want nothing replayed", got)
+	}
+	const replay = "dead-letters replay --new-key --queue=shop --reason=r --sequence="
+	runCases(t, s.env, []commandCase{
+		{replay + "1,3", command.ExitFailed, "1, 3 have the same key"},
+		{replay + "2,3,4", command.ExitFailed, "2, 3, 4 have the same key"},
+		{replay + "3,4", command.ExitOK, "4 rejected ship IdempotencyKeyReused replayed"},
+	})
+}
+
+func TestNext_KeepsACorrectionThatCannotBeSent(t *testing.T) {
+	task := namedTask{Situation: api.Situation{Offers: api.Offers{CannotSend: standalone.ErrNoTarget}}}
+	got := strings.Join(claimLetters{corrections: 1}.next(task), "\n")
+	if !strings.Contains(got, "keep it") || !strings.Contains(got, standalone.UseRetryQueue) {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestNext_SelectsByIDIfTheKeyHasSeveralPayloads(t *testing.T) {
+	task := namedTask{name: "7", Situation: api.Situation{Offers: api.Offers{Verdict: deadletter.RejectionStored, Replay: true}}}
+	got := strings.Join(claimLetters{lastRun: []string{"1-abcd"}}.next(task), "\n")
+	if !strings.Contains(got, "replay --sequence 1-abcd --new-key") {
+		t.Errorf("got %s", got)
 	}
 }

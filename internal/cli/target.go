@@ -335,7 +335,7 @@ func (t *target) explain(err error) error {
 	case isSelection && selection.AnotherRun:
 		return command.Failed(err, "check the downstream for the last run, and pass its ID "+t.wording("as --sequence: see ", "from ")+t.listCommand())
 	case ambiguous.Conflict:
-		return command.Failed(err, "pass each one that you mean as --sequence ID; the later payload has the reason IdempotencyKeyReused in "+t.listCommand())
+		return command.Failed(err, "pass the one that you mean as --sequence ID; the later payload has the reason IdempotencyKeyReused in "+t.listCommand())
 	case isAmbiguous:
 		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
 	case isSelection && selection.Run > 0:

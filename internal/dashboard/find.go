@@ -45,7 +45,7 @@ type record struct {
 // The advice for a claim that has no dead letter.
 const (
 	adviceOverdue = "The task is overdue. Unless its message is still queued, send it again with the same type and payload."
-	adviceMissing = "It has no dead letter. If it was replayed or resolved, that run may still be queued: reload this page later. Otherwise send the message again to recreate the dead letter."
+	adviceMissing = "It has no dead letter. If another tool has replayed it, that run may still be queued: reload this page later. Otherwise send the message again to recreate the dead letter."
 	adviceUnread  = "Its dead letters could not be read. Reload this page."
 )
 
@@ -127,7 +127,7 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 // offers the actions for that dead letter, such as replay.
 func claimTask(source Source, key string, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
 	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
-		return m.ClaimID != stored.Claim.ID || m.NeverRan() || m.Verdict == deadletter.AlreadyDone
+		return m.ClaimID != stored.Claim.ID || m.NeverRan() && !m.Returned() || m.Verdict == deadletter.AlreadyDone
 	})
 	if len(own) > 0 {
 		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
@@ -135,8 +135,8 @@ func claimTask(source Source, key string, stored *claim.Stored, letters []deadle
 	t := task{Situation: api.SituationOfClaim(*stored, source.forActions()), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if t.Failed() {
 		t.Offers, t.Instead = api.Offers{}, adviceMissing // offer no action, because all of them need the task's dead letter
-		if held := api.AdviceIfHeld(states, source.Source.Entity(), t.Type); held != "" {
-			t.Instead = sentence(held)
+		if stored.Claim.QueuedRun() != nil {
+			t.Instead = sentence(api.AdviceWhileQueued)
 		}
 	} else if t.Offers.Signal {
 		t.signalAt(url.Values{"source": {source.Name}, "key": {key}, "claim": {stored.Claim.ID}})

@@ -195,6 +195,8 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
+	case next == api.NextWait:
+		return sentence(api.AdviceWhileQueued)
 	case next == api.NextDiscard:
 		return "Discard this dead letter. Its work is done."
 	case next == api.NextRepair:
@@ -210,7 +212,7 @@ func (t task) Advice() string {
 // Why explains why a replay of the task is or is not safe. It returns "" if other text on the page covers that.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
-	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {
+	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.Queued || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {
 		return ""
 	}
 	return t.Offers.Why

@@ -29,6 +29,7 @@ type Message struct {
 	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim
 
 	HasRepairedPayload bool // an operator replaced the claim's payload, and this message has the new one
+	HasReplacedPayload bool // an operator replaced the claim's payload, and this message has an old one
 
 	Event receipt.Status // the status of the event's receipt, if a projection rejected the message
 
@@ -50,8 +51,8 @@ type Message struct {
 func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	m.since = m.OriginalEnqueuedAt
 	if stored != nil {
-		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
-		if written := now.Add(-stored.Age); written.Before(m.since) {
+		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Claim.AgeIgnoringQueuedRun(stored.Age)
+		if written := now.Add(-m.claimAge); written.Before(m.since) {
 			// The message was enqueued after the claim's last write, so it is a duplicate of an older task. Measure the
 			// task's age from that write instead.
 			m.since = written

@@ -115,6 +115,9 @@ func (m Message) whyConflict() string {
 		return why + ", and the projection has recorded this event in another form: discard it, because a new message would apply it twice"
 	}
 	if c := m.stopped().Claim; c != nil && c.Repairable() == nil {
+		if m.HasReplacedPayload {
+			return "a repair has replaced its payload, so it is probably a late duplicate: only to undo that repair, replay it with --new-key"
+		}
 		return why + ", which had no effect: if this one corrects it, replay it with --new-key"
 	}
 	return why

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
@@ -87,7 +89,10 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 		m.Unidentified = stored == nil
 	}
 	if err == nil {
-		m.HasRepairedPayload = stored != nil && stored.Claim.RepairedIn() > 0 && hasPayloadOf(dead, &stored.Claim)
+		if stored != nil && stored.Claim.RepairedIn() > 0 {
+			m.HasRepairedPayload = hasPayloadOf(dead, &stored.Claim)
+			m.HasReplacedPayload = !m.HasRepairedPayload && hasPayload(dead, stored.Claim.Replaced)
+		}
 		m.Judge(stored, now)
 	}
 	return m, err
@@ -131,12 +136,17 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 
 // hasPayloadOf reports whether the message, read in any format, has the claim's payload.
 func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
+	return hasPayload(dead, func(payload jsontext.Value) bool { return c.Matches("", payload) })
+}
+
+// hasPayload reports whether the message, read in any format, has a payload for which matches returns true.
+func hasPayload(dead delivery.Dead, matches func(jsontext.Value) bool) bool {
 	d := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
 	unwrap := sync.OnceValues(bodyOf(d).Unwrap)
 	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
 		r, err := f.openWith(d, unwrap)
 		unquoted, quoted := r.unquoted()
 		former, differs := releasedReading(f, d)
-		return err == nil && (c.Matches("", r.payload) || quoted && c.Matches("", unquoted.payload)) || differs && c.Matches("", former.payload)
+		return err == nil && (matches(r.payload) || quoted && matches(unquoted.payload)) || differs && matches(former.payload)
 	})
 }

@@ -38,21 +38,35 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 	if err := o.CheckReplay(a, options); err != nil {
 		return deadletter.Progress{}, err
 	}
+	payloads, err := o.payloadsByClaim(ctx, a, options)
+	if err != nil {
+		return deadletter.Progress{}, err
+	}
 	options.By = o.Name
 	o.warnOfTarget()
 	started := startedRuns{seed: maphash.MakeSeed(), runs: map[uint64]int{}}
 	b := bulkRun{Action: a, o: o, oneRun: options.Asserted || options.NewKey}
 	b.bulk.Plan = func(r *Result) (func() error, error) {
+		if err := payloads[r.ClaimID].check(); err != nil {
+			return nil, err
+		}
 		m, err := r.Replay(options)
 		run := started.of(r.Message)
 		switch {
 		case len(a.IDs) > 0:
+			if err == nil && r.Competes(options) {
+				o.warn("the task of %s already has a queued %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
+			}
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
 		case run > 0:
 			m, err = r.JoinRun(run, options), nil
 		case a.Filter.Verdict == "" && !a.Filter.Replays(r.Verdict):
 			return nil, excludedError("only safe ones are replayed by default: select others by ID or --verdict")
+		case r.Competes(options):
+			return nil, excludedError("their tasks already have a queued run, which may have another payload: wait for it, or select them by ID")
+		case err == nil && r.HasReplacedPayload && r.Repairs(options):
+			return nil, excludedError("a repair has replaced their payloads: discard them, or select them by ID to undo the repair")
 		}
 		if err == nil && r.Repairs(options) {
 			err = o.requireRepairs(ctx, r.Message)
@@ -75,7 +89,7 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 			if err := o.reserveRepair(ctx, r.Message, m); err != nil {
 				return err
 			}
-			err := o.send(ctx, m)
+			err := o.sendRun(ctx, r.Message, m)
 			if err == nil {
 				started.add(r.Message, m)
 			}
@@ -138,7 +152,7 @@ func (o *Operator) Resolve(ctx context.Context, a Action, request claim.ResolveR
 			if m == nil {
 				return err
 			}
-			if err = o.send(ctx, *m); err != nil {
+			if err = o.sendRun(ctx, r.Message, *m); err != nil {
 				o.warn("the step is resolved, but the remaining steps have not started: repeat the command")
 			}
 			return err
@@ -183,6 +197,21 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 		return nil, excludedError("a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure")
 	}
 	return b.run(ctx)
+}
+
+// sendRun sends the message that runs a dead letter's task again, and then records that in the claim. If only the
+// record fails, it warns and returns nil, because the task will run.
+func (o *Operator) sendRun(ctx context.Context, letter deadletter.Message, m delivery.Dead) error {
+	if err := o.send(ctx, m); err != nil {
+		return err
+	}
+	// Finish the record even after Ctrl-C.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Timeout)
+	defer cancel()
+	if err := letter.RecordQueuedRun(ctx, o.Claims, o.Timeout, m); err != nil {
+		o.warn("the task of %s is queued and will run, but taskctl find may not show that: %v", letter.ID, err)
+	}
+	return nil
 }
 
 func (o *Operator) send(ctx context.Context, m delivery.Dead) error {

@@ -18,6 +18,9 @@ import (
 type Action struct {
 	Selection
 	DryRun bool
+	// OnePayload makes a replay with a new key reject a task for which Filter matches different payloads. Without it,
+	// the replay runs the payload that failed, and skips the others.
+	OnePayload bool
 	// IfVersion, if set, is the Message.Version that the operator last saw. The action fails with ErrChanged if the
 	// version has changed since. It requires that dead letters are selected by ID.
 	IfVersion string

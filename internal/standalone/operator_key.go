@@ -156,21 +156,6 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 	return ids, nil
 }
 
-// CheckOnePayload returns an AmbiguousError if s selects a message that reused a task's key with another payload,
-// together with any other dead letter of that task.
-func (o *Operator) CheckOnePayload(ctx context.Context, s Selection) error {
-	first := map[string]keyed{} // the first dead letter of each claim
-	return o.Each(ctx, s, func(m deadletter.Message) error {
-		k := keyed{id: m.ID, conflicts: m.Reason == message.IdempotencyKeyReused}
-		if earlier, seen := first[m.ClaimID]; !seen {
-			first[m.ClaimID] = k
-		} else if earlier.conflicts || k.conflicts {
-			return AmbiguousError{Name: s.Filter.Key, Conflict: true, IDs: []string{earlier.id, k.id}}
-		}
-		return nil
-	})
-}
-
 // CheckNumbers returns an AmbiguousError if one of ids, such as "17", could mean two things: a dead letter's
 // sequence number, or the key of another task that has a dead letter.
 func (o *Operator) CheckNumbers(ctx context.Context, ids []string) error {

@@ -191,6 +191,9 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 	if c.Status == claim.StatusFailed && c.Discarded() {
 		return nil, cannotSignal(c.Origin.Key, errors.New("it is FAILED, and an operator has discarded it, so no workflow would read the signal: check its effect"))
 	}
+	if queued := c.QueuedRun(); queued != nil {
+		return nil, refusedBy(c, fmt.Errorf("it is FAILED: wait until a worker has started its %s, then send the signal again", queued.Reason))
+	}
 	if c.Status == claim.StatusFailed {
 		return nil, refusedBy(c, errors.New("it is FAILED: replay or resolve it, then send the signal again"))
 	}

@@ -166,6 +166,7 @@ func (m *model) operator(s state) {
 		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.cancelClaim)
 	}
 	m.discard(s)
+	m.queueRun(s)
 	switch s.exec {
 	case running:
 		m.fault(s, "an operator cancels, and the claim is not marked", noWorker, func(t *state) { m.cancel(t) })
@@ -211,6 +212,18 @@ func (m *model) discard(s state) {
 	}
 	if next, write := m.rules.discard(r.claim(), age(s.stale), int64(r.fence), policy); write {
 		m.fault(s, "an operator records a discard", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(next))) })
+	}
+}
+
+// queueRun records in a failed claim that its replay is queued. That write can race with the worker that receives the
+// replay.
+func (m *model) queueRun(s state) {
+	r := m.records.list[s.cur]
+	if r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
+		return
+	}
+	if next, write := m.rules.queueRun(r.claim(), age(s.stale), int(s.run), claim.WaitReplay); write {
+		m.fault(s, "an operator records a queued run", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(next))) })
 	}
 }
 

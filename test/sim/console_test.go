@@ -238,6 +238,17 @@ func firstLetter() func(deadletter.Message) bool {
 	return func(deadletter.Message) bool { n++; return n == 1 }
 }
 
+func (c queueConsole) sendRun(ctx context.Context, l deadletter.Message, m delivery.Dead) error {
+	if err := c.resubmit(ctx, m); err != nil {
+		return err
+	}
+	// As in taskctl, the replay has succeeded even if it cannot be recorded in the claim.
+	if err := l.RecordQueuedRun(ctx, c.db.Claims(), storeTimeout, m); err == nil {
+		c.checkQueuedAdvice(ctx, l, m)
+	}
+	return nil
+}
+
 func (c queueConsole) resubmit(ctx context.Context, m delivery.Dead) error {
 	sender, err := c.bus.Sender(message.Tasks)
 	if err != nil {
@@ -263,7 +274,7 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		}
 		// The operator knows of this replay, because taskctl prints each task that it replays.
 		c.operator.replayed[l.CorrelationID] = time.Now()
-		return c.resubmit(ctx, m)
+		return c.sendRun(ctx, l, m)
 	}
 }
 
@@ -304,7 +315,7 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 		if err != nil || remaining == nil {
 			return err
 		}
-		return c.resubmit(ctx, *remaining)
+		return c.sendRun(ctx, l, *remaining)
 	})
 	return ok && !replayed
 }

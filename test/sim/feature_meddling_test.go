@@ -64,7 +64,7 @@ func (s *simulation) meddle(c *choice) {
 		o := deadletter.ReplayOptions{NewKey: body == nil && c.oneIn(2), Body: body}
 		if m, err := l.Replay(o); err == nil && s.takesReplays() && !c.oneIn(3) {
 			s.note(replaysBlindly, task.ID, fmt.Sprintf("dead letter %d, new key %t, edited %t", l.Sequence, o.NewKey, body != nil), 0)
-			if (!l.Repairs(o) || l.For(o).FailAbandoned(ctx, s.db.Claims(), storeTimeout, "operator") == nil) && console.resubmit(ctx, m) == nil {
+			if (!l.Repairs(o) || l.For(o).FailAbandoned(ctx, s.db.Claims(), storeTimeout, "operator") == nil) && console.sendRun(ctx, l, m) == nil {
 				s.count(replaysBlindly)
 			}
 			continue

@@ -1,12 +1,17 @@
 package sim
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"oneeffect/client"
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 )
 
 const checkAdvice = "ADVICE" // checks that an operator who follows oneeffect's advice gets the result that the advice states
@@ -50,6 +55,26 @@ func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated b
 	}
 	o.expect(checkAdvice, !violated, "%s: refused for %s (%s, verdict %q): %s", action, r.id, r.reason, r.verdict, detail)
 	return violated
+}
+
+// checkQueuedAdvice runs after the operator has replayed the dead letter l. It checks that oneeffect advises waiting
+// until a worker has started the requested run, and no longer.
+func (s *simulation) checkQueuedAdvice(ctx context.Context, l deadletter.Message, sent delivery.Dead) {
+	if l.Claim == nil || s.plan.has(replicaLag) {
+		return
+	}
+	stored, err := s.db.Claims().Record(l.ClaimID).Read(ctx)
+	if err != nil || stored.Claim.Discarded() {
+		return
+	}
+	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
+	waits := api.SituationOfClaim(stored, api.Source{Now: time.Now()}).Next() == api.NextWait
+	switch c := stored.Claim; {
+	case c.Status == claim.StatusFailed && c.Run < run && l.Claim.Status == claim.StatusFailed:
+		s.expect(checkAdvice, waits, "run %d of %s is queued, but the advice is to act again", run, l.CorrelationID)
+	case c.Run > l.Claim.Run:
+		s.expect(checkAdvice, !waits, "run %d of %s has started, but the advice is to wait for it", run, l.CorrelationID)
+	}
 }
 
 // mistypes decides at random whether the operator resolves a step with a value that the next step cannot use.

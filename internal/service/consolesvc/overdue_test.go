@@ -9,7 +9,6 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/standalone"
-	"oneeffect/internal/typestate"
 )
 
 func TestConsole_ShowsAnOverdueClaim(t *testing.T) {
@@ -44,8 +43,11 @@ func TestConsole_ShowsALostDeadLetter(t *testing.T) {
 		c.Hub.Jump(time.Hour)
 		c.expect(c.request("/dead-letters?source=orders", nil), "No dead letters", `href="/find?key=7"`, ">FAILED<", "recreates its dead letter")
 		c.expect(c.request("/find?key=7", nil), "send the message again to recreate the dead letter")
-		c.Must(c.conns.Cosmos.Types().SetPause(c.Context(), typestate.Pause{Type: "ship", Paused: true, At: time.Now()}))
-		time.Sleep(time.Minute)
-		c.expect(c.request("/find?key=7", nil), "a replay or resolve may be queued", "is paused", "!send the message again")
+		manager := claim.Manager{Store: c.conns.Cosmos.Claims(), Timeout: time.Minute}
+		c.Must(manager.RecordQueuedRun(c.Context(), id, 2, claim.WaitReplay))
+		c.expect(c.request("/find?key=7", nil), "next run is queued", "!send the message again")
+		c.expect(c.request("/dead-letters?source=orders", nil), "!verdue")
+		c.Hub.Jump(claim.OverdueAfter + time.Minute)
+		c.expect(c.request("/dead-letters?source=orders", nil), `href="/find?key=7"`, "recreates its dead letter")
 	})
 }
