@@ -146,10 +146,6 @@ func checkAction(c *cobra.Command, _ []string) error {
 	if strings.TrimSpace(c.Flag("reason").Value.String()) == "" && c.Flag("dry-run").Value.String() != "true" {
 		return command.Usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
 	}
-	// A wrong assertion doubles the effect, so reject the suggested command if it was pasted without an edit.
-	if asserted, _ := c.Flags().GetBool("assert-not-applied"); asserted && c.Flag("reason").Value.String() == "TEXT" {
-		return command.Usage(errors.New("--reason TEXT is a placeholder"), "check the downstream, and give what you found as the reason")
-	}
 	return nil
 }
 

@@ -120,7 +120,7 @@ func TestFind_PrintsTheResolveThatCorrectsAValue(t *testing.T) {
 	} {
 		j.Resolutions = []journal.Resolution{{Step: "reserve"}} // an operator resolved this step in an earlier run
 		for source, got := range findOnBothSources(t, "o1", j) {
-			want := `next: to correct the value of step reserve (VALUE is like {"id":<string>}): taskctl resolve o1` + source + " --step reserve --result-ref 'res 1' --value VALUE --reason TEXT"
+			want := `next: to correct the value of step reserve (VALUE is like {"id":<string>}): taskctl resolve o1` + source + " --step reserve --result-ref 'res 1' --value VALUE --reason <TEXT>"
 			if !strings.Contains(got.errOut, want) || strings.Contains(got.errOut, "REF") || strings.Contains(got.errOut, "to replay it") {
 				t.Errorf("%s%s: got %+v, want %q and no other resolve", name, source, got, want)
 			}
@@ -136,8 +136,8 @@ func TestFind_OffersAWayOutOfALaterStepThatIsRejected(t *testing.T) {
 		Failure: &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial},
 	}) {
 		for _, want := range []string{
-			`done step reserve yourself (VALUE is like {"id":<string>}): taskctl resolve o1` + source + " --step reserve --result-ref REF --value VALUE --reason TEXT",
-			"undone the applied steps yourself: taskctl dead-letters discard o1" + source + " --reason TEXT",
+			`done step reserve yourself (VALUE is like {"id":<string>}): taskctl resolve o1` + source + " --step reserve --result-ref <REF> --value VALUE --reason <TEXT>",
+			"undone the applied steps yourself: taskctl dead-letters discard o1" + source + " --reason <TEXT>",
 		} {
 			if !strings.Contains(got.errOut, want) || strings.Contains(got.errOut, "--payload") {
 				t.Errorf("got %+v, want %q and no repair", got, want)
@@ -156,7 +156,7 @@ func TestFind_NamesTheStepWithoutACompensation(t *testing.T) {
 		Failure: &journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectPartial},
 	})
 	for source, got := range outputs {
-		want := "next: step reserve is applied and not compensated: res-1 next: to discard it: taskctl dead-letters discard o1" + source + " --reason TEXT next: only if the worker has changed: taskctl dead-letters replay o1"
+		want := "next: step reserve is applied and not compensated: res-1 next: to discard it: taskctl dead-letters discard o1" + source + " --reason <TEXT> next: only if the worker has changed: taskctl dead-letters replay o1"
 		if !strings.Contains(got.words(), want) || strings.Contains(got.errOut, "step charge") {
 			t.Errorf("got %+v, want %q", got, want)
 		}

@@ -27,8 +27,9 @@ type namedTask struct {
 	letters           []string // the IDs of the task's dead letters; set only if a message with another payload has the same key
 }
 
-// reasonFlag ends a suggested command. The operator replaces TEXT.
-const reasonFlag = "--reason TEXT"
+// reasonFlag ends a suggested command. The operator replaces <TEXT>. The angle brackets make a shell reject a
+// command that was pasted without an edit, such as an assertion that no operator has checked.
+const reasonFlag = "--reason <TEXT>"
 
 // command returns the taskctl command line that applies a subcommand to the task.
 func (t namedTask) command(subcommand string, flags ...string) string {
@@ -94,7 +95,7 @@ func (t namedTask) next() (lines []string) {
 	} else if t.WorkflowResolve != nil && t.WorkflowResolve.NeedsValue {
 		value = "--value VALUE"
 	}
-	resolve := []string{"--result-ref REF", value}
+	resolve := []string{"--result-ref <REF>", value}
 	// Name the step. Otherwise, if a second operator ran the same command later, it would resolve the next step
 	// that fails.
 	if t.FailedStep != "" {
@@ -135,7 +136,7 @@ func (t namedTask) next() (lines []string) {
 		}
 		fix := o.Correction
 		offer(o.Resolve && fix.Step != "", "to correct the value of step "+fix.Step+valueLike(fix.Example), "resolve",
-			"--step "+shellWord(fix.Step), "--result-ref "+shellWord(printableOr(fix.ResultRef, "REF")), "--value VALUE")
+			"--step "+shellWord(fix.Step), "--result-ref "+refOrPlaceholder(fix.ResultRef), "--value VALUE")
 		offer(o.Resolve && value != "" && t.FailedStep != fix.Step && !o.Compensation.Blocked, "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
 		offer(o.Resolve && o.Compensation.Blocked, "after you have undone the step yourself", "resolve", resolve...)
 		failsAgain := o.Verdict == deadletter.Inert || fix.Step != ""
@@ -155,6 +156,13 @@ func (t namedTask) next() (lines []string) {
 		lines = append(lines, "it cannot run again yet, because "+whyCannotSend(o.CannotSend))
 	}
 	return lines
+}
+
+func refOrPlaceholder(ref string) string {
+	if printableOr(ref, "") == "" {
+		return "<REF>"
+	}
+	return shellWord(ref)
 }
 
 func whyCannotSend(err error) string {

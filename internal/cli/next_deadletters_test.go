@@ -17,7 +17,7 @@ func advised(t *testing.T, s *system, args, prefix string) string {
 	got := taskctl(t, s.env, strings.Fields(args)...)
 	for line := range strings.Lines(got.errOut) {
 		if _, suggested, ok := strings.Cut(line, ": taskctl "); ok && strings.HasPrefix(line, "next: "+prefix) {
-			return strings.NewReplacer("TEXT", "checked", "REF", "tray/7").Replace(strings.TrimSpace(suggested))
+			return strings.NewReplacer("<TEXT>", "checked", "<REF>", "tray/7").Replace(strings.TrimSpace(suggested))
 		}
 	}
 	t.Fatalf("%s suggests no command for %q: %+v", args, prefix, got)

@@ -38,7 +38,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
-	c.Flags().BoolVar(&f.force, "force", false, "accept --result-ref REF, and a --value that is a non-empty object and sets no expected field, or is the unedited example; print no warning")
+	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that is a non-empty object and sets no expected field, or is the unedited example; print no warning")
 	markRequired(c, "result-ref")
 }
 
@@ -50,8 +50,6 @@ func (f *resolveFlags) request() (claim.ResolveRequest, error) {
 	switch {
 	case f.ref == "" || len(f.ref) > message.MaxRef:
 		return r, command.Usage(fmt.Errorf("--result-ref must have 1 to %d bytes", message.MaxRef), "pass the id or URL of the effect")
-	case f.ref == "REF" && !f.force:
-		return r, command.Usage(errors.New("--result-ref REF is a placeholder"), "pass the id or URL of the effect; if that is REF, add --force")
 	case r.Value != nil && !json.Valid(r.Value):
 		return r, command.Usage(errors.New("--value is not JSON"), `quote it for the shell, as in --value '{"id":"ch_1"}'`)
 	}

@@ -35,7 +35,7 @@ func TestFind_AsksToCheckTheCompensationOfAResolvedStep(t *testing.T) {
 		j.Fail(journal.Failure{Reason: message.WorkflowFailed, Outcome: j.Effect()})
 		for source, got := range findOnBothSources(t, "o1", j) {
 			want := "the compensation of " + resolvedReserve + " acted on the value that an operator supplied: check in the downstream that the step is undone"
-			last := "next: after you have checked that the step is undone: taskctl dead-letters discard o1" + source + " --reason TEXT\n"
+			last := "next: after you have checked that the step is undone: taskctl dead-letters discard o1" + source + " --reason <TEXT>\n"
 			if !strings.Contains(got.errOut, want) || !strings.HasSuffix(got.errOut, last) || strings.Count(got.errOut, "next:") != 2 {
 				t.Errorf("%s: got %+v, want %q and only %q", value, got, want, last)
 			}
@@ -64,7 +64,7 @@ func TestFind_PrintsTheResolveOfAFailedCompensationOfAResolvedStep(t *testing.T)
 		j.Plan = journal.NextStep(handler.Step{Name: "release", Idempotent: true}, 1)
 		j.Fail(journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial, StoredRejection: stored})
 		for source, got := range findOnBothSources(t, "o1", j) {
-			want := "after you have undone the step yourself: taskctl resolve o1" + source + " --step release --result-ref REF --reason TEXT\n"
+			want := "after you have undone the step yourself: taskctl resolve o1" + source + " --step release --result-ref <REF> --reason <TEXT>\n"
 			if !strings.Contains(got.errOut, "an operator supplied for "+resolvedReserve) || !strings.Contains(got.errOut, want) || strings.Contains(got.errOut, "--new-key") != stored {
 				t.Errorf("stored %t: got %+v, want %q", stored, got, want)
 			}
@@ -90,7 +90,7 @@ func TestFind_PrintsTheValueFlagWithoutAnExample(t *testing.T) {
 	j.Begin(journal.NextStep(handler.Step{Name: "reserve", NeedsValue: true}, 0), time.Now())
 	j.Fail(journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown})
 	for _, got := range findOnBothSources(t, "o1", j) {
-		if want := "--step reserve --result-ref REF --value VALUE"; !strings.Contains(got.errOut, want) {
+		if want := "--step reserve --result-ref <REF> --value VALUE"; !strings.Contains(got.errOut, want) {
 			t.Errorf("got %+v, want %q", got, want)
 		}
 	}

@@ -77,8 +77,8 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"resolve 2" + resolve, command.ExitUnreachable, "add --queue shop"},
 		{"dead-letters discard --all --reason=r", command.ExitUnreachable, "add --queue shop"},
 		{"dead-letters replay 2 --reason=r", command.ExitUnreachable, "add --queue shop"},
-		{"find 2", command.ExitOK, "next: if it is there: taskctl resolve 2 --queue shop --result-ref REF --reason TEXT " +
-			"next: if it is not: taskctl dead-letters replay 2 --queue shop --assert-not-applied --run 1 --reason TEXT"},
+		{"find 2", command.ExitOK, "next: if it is there: taskctl resolve 2 --queue shop --result-ref <REF> --reason <TEXT> " +
+			"next: if it is not: taskctl dead-letters replay 2 --queue shop --assert-not-applied --run 1 --reason <TEXT>"},
 		{"find rejected" + shop, command.ExitOK, "taskctl dead-letters replay rejected --queue shop --payload @FILE"},
 		{"find both" + shop, command.ExitOK, "taskctl resolve " + standalone.ClaimID("shop", "order", "both")},
 		{"find none" + shop, command.ExitFailed, "taskctl dead-letters list --queue shop --key=none"},
@@ -100,10 +100,8 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the key "3", but different payloads`},
 		{"dead-letters replay --key=3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the same key, but only one payload can run`},
 		{"dead-letters replay --key=rejected --new-key --dry-run" + shop, command.ExitOK, "would be replayed"},
-		{"resolve 2 --result-ref=REF --reason=r" + shop, command.ExitUsage, "REF is a placeholder"},
-		{"resolve 2 --result-ref=REF --force --dry-run" + shop, command.ExitOK, "would be resolved"},
-		{"dead-letters replay 2 --assert-not-applied --reason=TEXT" + shop, command.ExitUsage, "TEXT is a placeholder"},
-		{"dead-letters replay 2 --assert-not-applied --reason=TEXT", command.ExitUsage, "TEXT is a placeholder"},
+		{"resolve 2 --result-ref=REF --dry-run" + shop, command.ExitOK, "would be resolved"},
+		{"dead-letters replay 2 --assert-not-applied --reason=TEXT --replay-settle=0s --dry-run" + shop, command.ExitOK, "would be replayed"},
 		{"dead-letters discard 3 --reason=r" + shop, command.ExitFailed, "pass the one that you mean as --sequence ID; the later"},
 		{"dead-letters discard --key=3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
 		{"dead-letters discard " + standalone.ClaimID("shop", "ship", "3") + " --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
@@ -171,8 +169,8 @@ func TestGetAndFind_ShowOnlyRecordedKeys(t *testing.T) {
 	runCases(t, append(s.env, env...), []commandCase{
 		{"get e1", command.ExitOK, "sent key step charge: Idempotency-Key: k1 sent key step ship: X-Key: k2 at POST https://c.example (this call may not have been made)"},
 		{"find e1", command.ExitOK, `the last call of step "ship" may have succeeded`},
-		{"get e1", command.ExitOK, "next: if it is there: taskctl resolve e1 --step ship --result-ref REF"},
-		{"find e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref REF"},
+		{"get e1", command.ExitOK, "next: if it is there: taskctl resolve e1 --step ship --result-ref <REF>"},
+		{"find e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref <REF>"},
 		{"find e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
 	})
 	env, _ = stubAPI(t, http.StatusOK, "application/json", failed+"}")
@@ -205,9 +203,9 @@ func TestFind_AdvisesOnlyWhatCanWork(t *testing.T) {
 	const unknown = `"effect":"unknown","failure":{"reason":"OutcomeUnknown"},`
 	for response, want := range map[string]string{
 		unknown + `"replay":{"verdict":"outcome unknown","noClaim":true}`:                                     "downstream next: if it is not: taskctl dead-letters replay",
-		unknown + `"replay":{"verdict":"horizon expired","barred":true}`:                                      "--result-ref REF --reason TEXT next: if it is not, the task cannot run again: taskctl dead-letters discard e1",
+		unknown + `"replay":{"verdict":"horizon expired","barred":true}`:                                      "--result-ref <REF> --reason <TEXT> next: if it is not, the task cannot run again: taskctl dead-letters discard e1",
 		unknown + `"replay":{"verdict":"outcome unknown","tooEarly":true,"notBefore":"2031-03-30T10:00:00Z"}`: "next: an assertion is rejected for now, because its last call may still take effect: check the downstream again after 2031-03-30 10:00:00 UTC",
-		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "only if it is a separate task next: to discard it: taskctl dead-letters discard e1 --reason TEXT",
+		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "only if it is a separate task next: to discard it: taskctl dead-letters discard e1 --reason <TEXT>",
 	} {
 		env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"e1","status":"FAILED","run":1,`+response+"}")
 		runCases(t, append(s.env, env...), []commandCase{{"find e1", command.ExitOK, want}})
