@@ -147,8 +147,8 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 				time.Sleep(20 * time.Minute) // worker-0's trial calls are now minutes apart
 				w.replicas(1, 3, handlers)
 				time.Sleep(6 * time.Minute)
-				// Just after a successful call, a worker ignores an outage that another worker has stored. Leave 30 s
-				// between submissions, so that the healthy workers cannot ignore worker-0's outage for that reason.
+				// The healthy workers must run tasks although worker-0 reports an outage. Submit tasks 30 s apart. With
+				// shorter gaps the test would prove nothing, because a worker ignores such reports just after a successful call.
 				for i := range 20 {
 					w.submit("flaky", fmt.Sprint("g", i), 3)
 					time.Sleep(30 * time.Second)

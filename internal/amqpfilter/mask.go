@@ -30,7 +30,7 @@ type mask struct {
 }
 
 // apply inspects an AMQP frame from the broker. If its error condition would make the SDK loop, apply returns the
-// frame's fields with that condition respelled. Otherwise it returns nil.
+// frame's fields with that condition in another letter case, which the SDK does not recognise. Otherwise it returns nil.
 func (m *mask) apply(channel uint16, kind uint64, list av.Value, fields []av.Value) av.Value {
 	switch kind {
 	case attach:

@@ -81,7 +81,8 @@ func (r *readers) start() {
 }
 
 // suspend marks the change feed as suspended, and returns a channel that the next request closes. If clients still
-// need the feed, it returns nil instead. quiet means that the feed has had no change for idleAfter periods.
+// need the feed, it returns nil instead. period is the time between polls of the feed. quiet is true if the feed has
+// had no change for idleAfter*period.
 func (r *readers) suspend(quiet bool, period time.Duration) (wake <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

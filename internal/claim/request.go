@@ -16,7 +16,7 @@ type Request struct {
 	Schedule Schedule  // if the handler has changed, limits the wait for a worker that still has the old handler
 	NotAfter time.Time // Schedule.NotAfter, or a later time that a workflow's wait has put in the message
 	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
-	Carrier  string    // the message's id; for a scheduled retry, the id of the original message
+	Carrier  string    // identifies the message that carries the task: its original MessageId, which retries retain
 	Signals  int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
 	WakeUp   string    // if a signal on an existing queue caused this message: the id of that wake-up
 

@@ -328,8 +328,8 @@ func (p *binaries) watchOverAProxy(t *testing.T) {
 	}
 }
 
-// firstEventReader closes its channel once the proxy has forwarded the first event. It waits for the Read after the one
-// that returned the event, because the proxy writes what it has read before it reads again.
+// firstEventReader wraps an event stream that a proxy copies to a client. It closes forwarded once the first event has
+// been copied. The proxy alternates reads and writes, so a further Read proves that it has written the event.
 type firstEventReader struct {
 	io.ReadCloser
 	forwarded chan struct{}

@@ -152,8 +152,8 @@ func TestSession_ReplacesRejectedToken(t *testing.T) {
 	}
 }
 
-// A client keeps its Cosmos DB session token until the primary replica supplies a new one, so that no lagging
-// replica can serve its reads (cosmos/K5, K9).
+// A session token stops a lagging replica from serving outdated data. If the client requests a new token from the
+// primary replica and gets none, it must keep the old token (cosmos/K5, K9).
 func TestSession_RetainsTokenUntilPrimaryResponds(t *testing.T) {
 	for name, primary := range map[string]func(*http.Request) (*http.Response, error){
 		"503":         withOldToken(respondWith(503, "", "")),

@@ -131,8 +131,8 @@ func Continue(current Execution, step string, o Operator, now time.Time) (Change
 	}, Transition, nil
 }
 
-// KeepFailed records that a step was resolved although no further run can start. The execution stays FAILED. f
-// replaces its failure, because the step's outcome is now known.
+// KeepFailed records that a step was resolved although no further run can start. The execution stays FAILED.
+// Its stored failure is replaced with f, because the step's outcome is now known.
 func KeepFailed(current Execution, step string, f Failure, o Operator, now time.Time) (Change, Decision, error) {
 	note := o.note("resolved step "+step, "", "", current.Run, now)
 	switch {

@@ -93,7 +93,7 @@ const (
 	KeyTaken                 // another event has a receipt under its key, so it can be repaired but not replayed
 	Recorded                 // a duplicate of the event has a receipt
 	Replaced                 // another version of the event (the original, or a different repair) has a receipt
-	Contested                // the producer sent another body under the original's key, perhaps a correction
+	Contested                // the producer has reused the event's original key for another body, which may correct it
 )
 
 // StatusOf returns the status of a rejected event. If the event is an operator's repair, "edit" identifies it, and

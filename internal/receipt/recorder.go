@@ -200,10 +200,11 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	return Decision{}, r.writeFailed(err)
 }
 
-// confirm runs the projection's function again on the latest data, after the function has rejected the event. The first
-// run may have seen an outdated item, or an item to which this event was already applied. A rejection writes nothing,
-// so no conflict would reveal either case. The receipt is read after the item: if the item already includes this event,
-// the receipt is then certain to be found.
+// confirm double-checks an event that the projection's function has rejected, by running the function on the latest
+// data. The first run may have seen an outdated item, or one that already included the event. Normally a write conflict
+// reveals that, but a rejection writes nothing.
+//
+// confirm reads the item first and the receipt second. So if the item includes the event, its receipt is found too.
 func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	bounded, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

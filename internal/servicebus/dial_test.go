@@ -158,8 +158,8 @@ func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 			w.Must(receiver.DeferMessage(ctx, received[0], nil))
 			deferred, err := receiver.ReceiveDeferredMessages(ctx, []int64{*received[0].SequenceNumber}, nil)
 			w.Must(err)
-			// The connection's filter must turn the stand-in string back into an AMQP decimal before sending. Had it
-			// sent the string, it would have escaped that string on receiving it, and the value would differ.
+			// The SDK cannot decode an AMQP decimal, so our connection replaces it with the string decimalStandIn. Receiving
+			// exactly that string proves that the broker stored a decimal, because a stored string would arrive escaped.
 			if got := deferred[0].ApplicationProperties["total"]; got != decimalStandIn {
 				t.Errorf("message %s has %q, want %q", deferred[0].MessageID, got, decimalStandIn)
 			}

@@ -98,7 +98,7 @@ type locator struct {
 	presentID   string
 	thorough    bool // search all running claims if no task is found by id; costly, so only for operators
 
-	// What survey has read last.
+	// The method survey sets the fields below, each time that it reads Cosmos DB.
 	present *claim.Stored    // the claim with presentID, or nil
 	entries []claim.KeyEntry // the workflows that the key index (see claim.KeyEntry) lists for to.Key
 	tasks   []Found          // the started tasks with the requested key and message type

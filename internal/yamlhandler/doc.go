@@ -8,13 +8,14 @@
 // # Secrets
 //
 // Credentials are masked in logs, spans and claims. Errors also mask the value of a ${NAME} variable that is used in a
-// header, or whose name has KEY, TOKEN, SECRET, PASSWORD or WEBHOOK. A secret that a response repeats is masked only if
-// it has at least four characters. In a result, the minimum is eight.
+// header, or whose name has KEY, TOKEN, SECRET, PASSWORD, PASS, PWD or WEBHOOK. A secret that a response repeats is
+// masked only if it has at least four characters. In a result, the minimum is eight.
 //
 // If a URL uses a variable, its name is shown instead of its value in logs, errors and "taskctl handlers". Spans still
 // show the URL's host, and stored results still show the value. The host and value are hidden there too if a word of
-// the variable's name ends in HOOK, TOKEN, SECRET, PASSWORD or API_KEY. For a variable in a request body, results show
-// the name instead of the value if the variable is named like an API key, token, secret or password.
+// the variable's name ends in HOOK, TOKEN, SECRET, PASSWORD, API_KEY, ACCESS_KEY or AUTH_KEY. For a variable in a
+// request body, results show the name instead of the value if the variable is named like an API key, token, secret or
+// password.
 //
 // In the parts of a result that a later step may read, values are not replaced by variable names. If a step is changed
 // so that it reads a value that has already been replaced, the step fails without a call.

@@ -224,7 +224,6 @@ func TestUp_RejectsLogDirectoryInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs strings.Builder
-	// bin has no binaries, so the error "start emulator" shows that a run got past the lock on the log directory.
 	bin := t.TempDir()
 	if err := up(t.Context(), bin, []string{"-dir", dir}, &out, &errs); err == nil || !strings.Contains(err.Error(), "another run has its logs in "+dir) || out.Len() > 0 {
 		t.Errorf("err %v, printed %q", err, out.String())
@@ -233,6 +232,7 @@ func TestUp_RejectsLogDirectoryInUse(t *testing.T) {
 		t.Errorf("the log is %q, %v", kept, err)
 	}
 	release()
+	// The log directory is now unlocked, so up continues. It then fails to start the emulator, because bin is empty.
 	if err := up(t.Context(), bin, []string{"-dir", dir}, &out, &errs); err == nil || !strings.Contains(err.Error(), "start emulator") {
 		t.Errorf("after the first run: %v", err)
 	}

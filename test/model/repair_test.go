@@ -21,8 +21,8 @@ func (m *model) repairOrResubmit(s state) {
 		return
 	}
 	if c := m.records.list[s.cur].claim(); m.respells && (c == nil || c.Repairable() != nil) {
-		// A repair that only rewrites a number (2.0 as 2) keeps the fingerprint, so the worker cannot tell it from a
-		// plain replay. In this case the model does check that the claim allows a repair, as the orchestrator does.
+		// There is one exception, in which the claim is checked first, as the orchestrator does. If m.respells is set, the
+		// repair only changes 2.0 to 2. The payload's hash stays the same, so the worker would not notice the repair.
 		return
 	}
 	s.applyChange(execution.Change{From: execution.Failed, Status: execution.Running, Reopened: &execution.Reopened{Run: int(s.run) + 1}}, 0)

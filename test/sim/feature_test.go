@@ -33,8 +33,8 @@ const (
 	stageFaults                  // adds faults whose timing depends on the requests that stageSteps added
 )
 
-// trouble is a bit set of the ways in which a feature may disturb any task. Some checks are skipped or relaxed if an
-// enabled feature sets a bit.
+// trouble is a set of flags for the kinds of failure that a simulation feature can cause, in any task. Checks that
+// assume no such failure are skipped or relaxed while that feature is enabled.
 type trouble uint
 
 const (

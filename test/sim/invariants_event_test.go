@@ -294,9 +294,9 @@ func (i *inspection) request(e *control.Event) {
 	}
 }
 
-// A running worker must not raise a message's delivery count by abandoning it (worker/W3), unless an AMQP release of
-// that message has failed. This test scripts that case, because random simulations rarely reach it: the release happens
-// only if the message arrives between two receive calls.
+// A worker can return a message in two ways: a release leaves its delivery count unchanged, and an abandon raises it. A
+// running worker may abandon a message only after its release has failed (worker/W3). Random simulations rarely reach
+// that case, so this test passes fixed sequences of events to the check.
 func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) {
 	for events, want := range map[string]int{
 		"delivered settled":                             1,
