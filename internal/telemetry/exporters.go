@@ -98,7 +98,12 @@ func (p *Providers) logs(ctx context.Context, who *resource.Resource, onlyFallba
 		return err
 	}
 	f := &fallback{confirming: make(chan struct{}, 1)}
-	sdk := sdklog.NewLoggerProvider(sdklog.WithProcessor(sdklog.NewBatchProcessor(watchedExporter{exporter, f})), sdklog.WithResource(who))
+	var batching []sdklog.BatchProcessorOption
+	if onlyFallback {
+		// Override OTEL_BLRP_MAX_QUEUE_SIZE. A smaller queue could drop a record whose console line is then discarded too.
+		batching = append(batching, sdklog.WithMaxQueueSize(4*maxUnconfirmed))
+	}
+	sdk := sdklog.NewLoggerProvider(sdklog.WithProcessor(sdklog.NewBatchProcessor(watchedExporter{exporter, f}, batching...)), sdklog.WithResource(who))
 	if f.flush = sdk.ForceFlush; onlyFallback {
 		p.fallback = f
 	}

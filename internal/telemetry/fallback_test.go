@@ -184,3 +184,30 @@ func TestFallback_WritesABurstThatTheQueueCouldDrop(t *testing.T) {
 		out.expect(t, "handled", 4*maxUnconfirmed)
 	})
 }
+
+func TestFallback_LosesNoLineToASmallQueue(t *testing.T) {
+	receiver, out := newCollector(), &console{}
+	server := httptest.NewServer(receiver)
+	defer server.Close()
+	p, err := Start(t.Context(), Options{Service: "worker", Getenv: environment(t, map[string]string{
+		consoleVariable: "fallback", "OTEL_EXPORTER_OTLP_LOGS_ENDPOINT": server.URL + "/v1/logs", "OTEL_BLRP_MAX_QUEUE_SIZE": "2",
+	})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const lines = 200
+	log := p.Logger(slog.New(slog.NewTextHandler(out, nil)))
+	for range lines {
+		log.InfoContext(t.Context(), "handled")
+	}
+	if err := p.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	stored := strings.Count(out.text.String(), "handled")
+	for len(receiver.logs) > 0 {
+		stored += strings.Count((<-receiver.logs).String(), "handled")
+	}
+	if stored < lines {
+		t.Errorf("the collector and the console have %d of %d lines", stored, lines)
+	}
+}
