@@ -44,7 +44,7 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
 	defer func() { _ = bus.Close(ctx) }() // an error is harmless, because the client has only peeked
-	op.Consumer, op.Bus, op.Claims, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), a.StoreLimit
+	op.Consumer, op.Bus, op.Claims, op.Records, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), db.Finder(), a.StoreLimit
 
 	// Reading all of the task's dead letters can be costly: it may scan every claim, to identify the messages that
 	// Service Bus itself dead-lettered. So unless a run is queued, first check whether any message has reused the key.
@@ -68,6 +68,7 @@ type claimLetters struct {
 	all      []string // the IDs of all of them
 	lastRun  []string // the IDs of those that the task's last run left
 	returned string   // the ID of a replay that was dead-lettered before its run started
+	runLost  bool     // see deadletter.Message.RunLost
 
 	corrections int                // how many have a payload that the task has never had
 	newest      deadletter.Message // the correction that was sent last
@@ -75,7 +76,7 @@ type claimLetters struct {
 
 func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string, filter deadletter.Filter) (found claimLetters, err error) {
 	err = op.Each(ctx, standalone.Selection{IDs: []string{claimID}, Filter: filter}, func(m deadletter.Message) error {
-		found.all = append(found.all, m.ID)
+		found.all, found.runLost = append(found.all, m.ID), m.RunLost
 		switch {
 		case m.Returned():
 			found.returned = m.ID
@@ -94,13 +95,11 @@ func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string,
 
 // next returns the advice for the failed task t, to which the dead letters belong.
 func (l claimLetters) next(t namedTask) []string {
-	t.letters = l.lastRun
+	t.letters, t.Offers.Queued = l.lastRun, t.Offers.Queued && !l.runLost
 	switch {
 	case l.returned != "":
 		return []string{"its replay was dead-lettered before it could start; to see why: " + t.commandByID([]string{l.returned}, "dead-letters show")}
-	case t.Offers.Queued && len(l.all) > 0:
-		return append(t.next(), "only if the queued message was lost, replay one of its dead letters by ID: "+listByKey(t.Key, t.sourceFlags))
-	case l.corrections == 0:
+	case t.Offers.Queued, l.corrections == 0:
 		return t.next()
 	case len(l.lastRun) == 0:
 		return l.nextOfCorrection(t)

@@ -30,6 +30,7 @@ type Message struct {
 
 	HasRepairedPayload bool // an operator replaced the claim's payload, and this message has the new one
 	HasReplacedPayload bool // an operator replaced the claim's payload, and this message has an old one
+	RunLost            bool // the claim records a queued run, but that run's message is overdue
 
 	Event receipt.Status // the status of the event's receipt, if a projection rejected the message
 

@@ -140,7 +140,7 @@ func (m Message) FailAbandoned(ctx context.Context, claims claim.Store, timeout 
 // CarriesTask reports whether discarding the message would give up an unfinished or failed task. That is so if no
 // worker holds the claim, no retry is scheduled, and no later run is queued or has a dead letter of its own.
 func (m Message) CarriesTask() bool {
-	if m.Claim.QueuedRun() != nil {
+	if m.RunQueued() || m.Returned() {
 		return m.Returned()
 	}
 	if m.failed() && m.abandoned == nil && max(m.Run, m.FailedRun().Run) < m.Claim.Run {

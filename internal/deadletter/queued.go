@@ -28,8 +28,8 @@ func (m Message) RecordQueuedRun(ctx context.Context, claims claim.Store, timeou
 // because no worker had the handler. The claim then still records the run as queued.
 func (m Message) Returned() bool { return m.Claim.QueuedRun() != nil && m.Run > m.Claim.Run }
 
-// RunQueued reports whether an operator has already requested the task's next run, and m was left behind.
-func (m Message) RunQueued() bool { return m.Claim.QueuedRun() != nil && !m.Returned() }
+// RunQueued reports whether another message, which an operator has sent, is about to start the task's next run.
+func (m Message) RunQueued() bool { return m.Claim.QueuedRun() != nil && !m.Returned() && !m.RunLost }
 
 // Competes reports whether a replay of m may have another payload than the task's queued run. Only the message that
 // reaches a worker first would run.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -76,6 +77,29 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 	return slices.SortedFunc(slices.Values(judge()), func(a, b Overdue) int {
 		return cmp.Or(a.Due.Compare(b.Due), cmp.Compare(a.Claim.Origin.Key, b.Claim.Origin.Key))
 	}), nil
+}
+
+// lostRuns returns a function that reports whether the message of a claim's queued run seems lost. The function reads
+// the pauses, outages and backlog at most once. If that fails, it assumes that the message is still queued.
+func (o *Operator) lostRuns(ctx context.Context) func(*claim.Stored) bool {
+	circumstances := sync.OnceValues(func() (claim.Circumstances, error) {
+		late, err := o.Records.Late(ctx, o.ConsumerName(), claim.StatusFailed)
+		// Late reads the pauses and outages only if it finds a claim. Without them, let no claim count as overdue.
+		if late.AllRead = len(late.Claims) > 0; err == nil {
+			late.Backlog, err = o.Bus.Oldest(ctx, o.Source.Entity(), o.Source.RetryQueue)
+		}
+		return late.Circumstances, err
+	})
+	return func(s *claim.Stored) bool {
+		if s.Claim.QueuedRun() == nil || s.Age <= claim.OverdueAfter || o.Records == nil {
+			return false
+		}
+		c, err := circumstances()
+		due, overdue := s.Overdue(c)
+		// Overdue ignores a backlog after a day, but workers may have been stopped for longer than that.
+		mayBeInBacklog := !c.Backlog.IsZero() && c.Backlog.Before(due.Add(claim.OverdueAfter))
+		return err == nil && overdue && !mayBeInBacklog
+	}
 }
 
 // RecordDiscard notes in a claim that an operator has discarded its message, so that the claim is not reported as

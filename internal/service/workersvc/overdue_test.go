@@ -367,6 +367,24 @@ func TestOverdue_LostReplayOfALaterRun(t *testing.T) {
 	})
 }
 
+func TestOverdue_QueuedReplayOutlastsTheDiscardOfADuplicate(t *testing.T) {
+	for _, stopped := range []time.Duration{0, time.Hour, 48 * time.Hour} {
+		withRejectedOrder(t, plainQueue, func(s *shop) {
+			s.send("second", `{"id":7}`)
+			s.work()
+			_, err := s.operator().Replay(s.Context(), standalone.Action{Selection: standalone.Selection{Limit: 1}}, deadletter.ReplayOptions{})
+			s.Must(err)
+			time.Sleep(stopped)
+			s.discard()
+			if after, err := s.operator().Claim(s.Context(), "", "7"); err != nil || after.Claim.QueuedRun() == nil {
+				t.Errorf("after %v without a worker: got %+v, %v", stopped, after.Claim.Waiting, err)
+			}
+			s.work()
+			s.expect(0, "gauge [] keys [] charged 1 shipped 1")
+		})
+	}
+}
+
 func TestOverdue_DiscardOfAFailedTaskEndsWithItsRun(t *testing.T) {
 	withRejectedOrder(t, plainQueue, func(s *shop) {
 		before, err := s.operator().Claim(s.Context(), "", "7")
