@@ -120,7 +120,7 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 
 // AdviceWhileQueued is the advice for NextWait.
 const AdviceWhileQueued = "its next run is queued, and it reads FAILED until a worker starts that run: do not do or send the work another way; " +
-	"if it does not start, check for stopped workers, a pause or an outage; the list of dead letters shows it as overdue if its message is lost"
+	"if it does not start, check for stopped workers, a pause or an outage; after 15 minutes without any of these, the list of dead letters shows how to continue"
 
 // Next is the first thing that an operator should do about a task.
 type Next int

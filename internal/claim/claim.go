@@ -112,7 +112,7 @@ type Waiting struct {
 	Reason      string `json:"reason"`               // one of the Wait constants
 	Description string `json:"description,omitzero"` // for operators
 	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
-	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // for WaitReplay and WaitRepair: how long the task had been FAILED when this was written
+	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
 }
 
 // The values of Waiting.Reason.

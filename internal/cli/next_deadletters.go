@@ -60,6 +60,9 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	if err != nil {
 		return unchecked
 	}
+	if queued := c.QueuedRun(); queued != nil && queued.Reason == claim.WaitRepair && found.runGone && found.returned == "" {
+		return slices.Insert(found.next(t), 0, "its repair did not arrive: supply the corrected payload again, because a plain replay runs the old one")
+	}
 	return found.next(t)
 }
 
@@ -68,7 +71,7 @@ type claimLetters struct {
 	all      []string // the IDs of all of them
 	lastRun  []string // the IDs of those that the task's last run left
 	returned string   // the ID of a replay that was dead-lettered before its run started
-	runLost  bool     // see deadletter.Message.RunLost
+	runGone  bool     // the claim records a queued run, but its message is lost or dead-lettered
 
 	corrections int                // how many have a payload that the task has never had
 	newest      deadletter.Message // the correction that was sent last
@@ -76,9 +79,9 @@ type claimLetters struct {
 
 func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string, filter deadletter.Filter) (found claimLetters, err error) {
 	err = op.Each(ctx, standalone.Selection{IDs: []string{claimID}, Filter: filter}, func(m deadletter.Message) error {
-		found.all, found.runLost = append(found.all, m.ID), m.RunLost
+		found.all, found.runGone = append(found.all, m.ID), found.runGone || m.RunLost || m.Returned()
 		switch {
-		case m.Returned():
+		case m.Returned() && m.Reason != message.IdempotencyKeyReused:
 			found.returned = m.ID
 		case m.Reason == message.IdempotencyKeyReused && !m.HasReplacedPayload && !m.HasRepairedPayload:
 			found.corrections++
@@ -95,7 +98,7 @@ func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string,
 
 // next returns the advice for the failed task t, to which the dead letters belong.
 func (l claimLetters) next(t namedTask) []string {
-	t.letters, t.Offers.Queued = l.lastRun, t.Offers.Queued && !l.runLost
+	t.letters, t.Offers.Queued = l.lastRun, t.Offers.Queued && !l.runGone
 	switch {
 	case l.returned != "":
 		return []string{"its replay was dead-lettered before it could start; to see why: " + t.commandByID([]string{l.returned}, "dead-letters show")}

@@ -124,7 +124,7 @@ func replayConflicts(t *testing.T, s *system) result {
 
 func TestReplay_NeverChoosesBetweenCorrections(t *testing.T) {
 	t.Parallel()
-	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`, `ship {"id":"rejected","n":3}`)
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`, `ship {"id":"rejected", "n":3}`)
 	if got := replayConflicts(t, s); got.code != command.ExitFailed || strings.Contains(got.out, "replayed") {
 		t.Errorf("got %+v, want nothing replayed", got)
 	}

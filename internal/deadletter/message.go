@@ -101,6 +101,8 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return Safe, "the projection wrote nothing when it rejected the message, and applies an event only once"
 	case c != nil && c.Status == claim.StatusCompleted:
 		return AlreadyDone, "its claim is COMPLETED"
+	case m.returnedRepair() && !m.tooOld && c.Repairable() == nil:
+		return Safe, "it is a repair that no worker has started, and a replay repeats that repair"
 	case m.replaced():
 		return Inert, m.whyReplaced()
 	case CompensationOf(c).OnlyCheckLeft():
@@ -160,12 +162,12 @@ func (m Message) Key() string {
 	return cmp.Or(key, m.DerivedKey)
 }
 
-// Version returns a text that changes whenever the message's task runs, finishes or is resolved.
+// Version returns a text that changes whenever the message's task runs, finishes, is resolved, or gets a queued run.
 func (m Message) Version() string {
 	if m.Claim == nil {
 		return "none"
 	}
-	return fmt.Sprintf("%d.%d.%d.%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.Status)
+	return fmt.Sprintf("%d.%d.%d.%s%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.Status, cmp.Or(m.Claim.QueuedRun(), &claim.Waiting{}).Reason)
 }
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.

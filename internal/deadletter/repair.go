@@ -52,7 +52,7 @@ func (m Message) Repairable() error {
 		return fmt.Errorf("its task has not failed, and a retry is due at %s: wait for the result or, if that message has expired, until then", c.NotBefore.UTC().Format(time.RFC3339))
 	case c.Status == claim.StatusInProgress:
 		return errors.New(m.whyUnfinished())
-	case m.OfAnotherRun() && m.Verdict != PayloadConflict && m.Reason != message.InvalidMessage:
+	case m.OfAnotherRun() && m.Verdict != PayloadConflict && m.Reason != message.InvalidMessage && !m.returnedRepair():
 		return fmt.Errorf("it belongs to run %d, but the last failure is that of run %d: use that run's dead letter", m.Run, c.Run)
 	}
 	return m.Claim.Repairable()
@@ -126,7 +126,7 @@ func (m Message) whyConflict() string {
 // Repairs reports whether a replay with these options changes the task's payload. Either o.Body replaces the
 // message's body, or the message's body replaces a conflicting payload in the claim.
 func (m Message) Repairs(o ReplayOptions) bool {
-	return o.Body != nil || o.NewKey && m.Reason == message.IdempotencyKeyReused
+	return o.Body != nil || o.NewKey && m.Reason == message.IdempotencyKeyReused || m.returnedRepair()
 }
 
 // repair returns the message to send for a replay that changes the payload. Either o.Body or the dead letter's own body
@@ -151,6 +151,9 @@ func (m Message) repair(o ReplayOptions) (delivery.Dead, error) {
 		setRun(out, m.Claim.Run+1, ReplayOptions{NewKey: true})
 	}
 	if o.Body == nil {
+		if m.returnedRepair() {
+			out.Properties[delivery.PropertyReplacedBody] = m.Text(delivery.PropertyReplacedBody)
+		}
 		return out, nil
 	}
 	before := content.Body{Data: m.Body, ContentType: m.ContentType, IsText: m.BodyIsText}.Readable()

@@ -88,6 +88,9 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 				stored = in.derivedClaim(ctx, dead, d)
 			}
 		}
+		if stored == nil && err == nil {
+			stored, err = in.claimToRepair(ctx, m)
+		}
 		m.Unidentified = stored == nil
 	}
 	if err == nil {
@@ -99,6 +102,19 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 		m.Judge(stored, now)
 	}
 	return m, err
+}
+
+// claimToRepair returns m's claim if m is a repair that no worker has started, and otherwise nil. Such a message cannot
+// be identified by its payload, because the claim still has the old one.
+func (in *Inspector) claimToRepair(ctx context.Context, m deadletter.Message) (*claim.Stored, error) {
+	if named := message.CheckExecutionID(m.RepairedClaim()) == nil; !named {
+		return nil, nil
+	}
+	stored, err := in.read(ctx, m.RepairedClaim())
+	if err != nil || stored == nil || stored.Claim.QueuedRun() == nil || stored.Claim.Run >= m.Run {
+		return nil, err
+	}
+	return stored, nil
 }
 
 func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error) {

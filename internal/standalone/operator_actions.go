@@ -55,16 +55,16 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 		switch {
 		case len(a.IDs) > 0:
 			if err == nil && r.Competes(options) {
-				o.warn("the task of %s already has a queued %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
+				o.warn("the task of %s already has a queued or lost %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
 			}
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
+		case r.Competes(options):
+			return nil, excludedError("their tasks have a queued or lost run, which may have another payload: see taskctl find, or select them by ID")
 		case run > 0:
 			m, err = r.JoinRun(run, options), nil
 		case a.Filter.Verdict == "" && !a.Filter.Replays(r.Verdict):
 			return nil, excludedError("only safe ones are replayed by default: select others by ID or --verdict")
-		case r.Competes(options):
-			return nil, excludedError("their tasks already have a queued run, which may have another payload: wait for it, or select them by ID")
 		case err == nil && r.HasReplacedPayload && r.Repairs(options):
 			return nil, excludedError("a repair has replaced their payloads: discard them, or select them by ID to undo the repair")
 		}
@@ -179,6 +179,9 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 		switch {
 		case len(a.IDs) > 0, a.Filter.Discards(r.Verdict, r.NeedsCheck()):
 			return func() error {
+				if r.RunQueued() && len(a.IDs) > 0 {
+					o.warn("discarding %s does not stop the queued %s of its task", r.ID, r.Claim.QueuedRun().Reason)
+				}
 				if !r.CarriesTask() {
 					return nil
 				}

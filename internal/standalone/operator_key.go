@@ -77,7 +77,8 @@ type keyed struct {
 
 // The values of keyed.rank. If a claim has several dead letters, IDsOf prefers those with the lowest rank.
 const (
-	lastFailure = iota
+	returnedRepair = iota // a repair that was dead-lettered before it could replace the payload that failed
+	lastFailure
 	earlierFailure
 	neverRan
 )
@@ -98,6 +99,8 @@ func (o *Operator) byName(ctx context.Context, names []string) (map[string][]key
 		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure, conflicts: m.Reason == message.IdempotencyKeyReused}
 		if m.NeverRan() {
 			k.rank = neverRan
+		} else if m.Returned() && m.Repairs(deadletter.ReplayOptions{}) {
+			k.rank = returnedRepair
 		} else if m.OfAnotherRun() {
 			k.rank = earlierFailure
 		}

@@ -5,8 +5,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/message"
 )
 
 // selectedPayloads describes the dead letters that a replay has selected for one task.
@@ -50,10 +51,13 @@ func (o *Operator) payloadsByClaim(ctx context.Context, a Action, options deadle
 	})
 }
 
-// payloadDigest returns a hash of m's body, or zero if m has the payload of its claim.
+// payloadDigest returns a hash of m's body without JSON white space, or zero if m has the payload of its claim.
 func payloadDigest(m deadletter.Message) (digest [sha256.Size]byte) {
-	if m.Reason != message.IdempotencyKeyReused || m.HasRepairedPayload {
+	if !m.Repairs(deadletter.ReplayOptions{NewKey: true}) || m.HasRepairedPayload {
 		return digest
+	}
+	if body := jsontext.Value(m.Body).Clone(); body.Compact() == nil {
+		return sha256.Sum256(body)
 	}
 	return sha256.Sum256(m.Body)
 }

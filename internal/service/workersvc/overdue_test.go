@@ -35,8 +35,9 @@ type shop struct {
 	readers []*sdkmetric.ManualReader
 	stops   []func()
 
-	open             atomic.Bool     // true if the shipping step succeeds
-	answer           handler.Outcome // the outcome of shipping while open is false
+	open             atomic.Bool      // true if the shipping step succeeds
+	answer           handler.Outcome  // the outcome of shipping while open is false
+	chargeFailure    *handler.Outcome // if set, the outcome of charging while open is false
 	charged, shipped atomic.Int32
 	ignorePauses     bool
 }
@@ -93,6 +94,9 @@ func (s *shop) start() {
 		}
 		c.Handlers = []*handler.Handler{{Type: "ship", Steps: []handler.Step{
 			{Name: "charge", Timeout: time.Second, Call: func(context.Context, handler.Call) handler.Outcome {
+				if s.chargeFailure != nil && !s.open.Load() {
+					return *s.chargeFailure
+				}
 				s.charged.Add(1)
 				return handler.Outcome{Kind: handler.Applied}
 			}},

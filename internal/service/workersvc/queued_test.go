@@ -1,0 +1,104 @@
+package workersvc_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
+)
+
+// withFailedCharge runs test once the first step of order 7 has failed. The order then has two dead letters, no worker
+// is running, and the next charge succeeds.
+func withFailedCharge(t *testing.T, failure handler.Outcome, test func(*shop)) {
+	fixture.Run(t, shopOptions(), func(t *testing.T, f *fixture.Fixture) {
+		s := &shop{Fixture: f, t: t, source: plainQueue, chargeFailure: &failure}
+		for range 2 {
+			s.send("first", `{"id":7}`)
+			s.work()
+		}
+		s.open.Store(true)
+		test(s)
+	})
+}
+
+func (s *shop) newestDeadLetter() deadletter.Message {
+	letters, _, err := s.operator().Page(s.Context(), deadletter.Filter{}, "", 10)
+	s.Must(err)
+	return letters[len(letters)-1]
+}
+
+func (s *shop) replayNewest(options deadletter.ReplayOptions) {
+	s.t.Helper()
+	a := standalone.Action{Selection: standalone.Selection{IDs: []string{s.newestDeadLetter().ID}}}
+	if done, err := s.operator().Replay(s.Context(), a, options); err != nil || done.Done != 1 {
+		s.t.Fatalf("replay: %+v, %v", done, err)
+	}
+}
+
+func (s *shop) deadLetterNext() {
+	s.receive(func(r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) error {
+		return r.DeadLetterMessage(s.Context(), m, nil)
+	})
+}
+
+var (
+	rejectedCharge = handler.Outcome{Kind: handler.NotApplied, Retry: handler.Final}
+	repairedOrder  = deadletter.ReplayOptions{Body: []byte(`{"id":7,"n":2}`)}
+)
+
+func TestQueuedRun_ReplayOfAReturnedRepairRunsItsPayload(t *testing.T) {
+	withFailedCharge(t, rejectedCharge, func(s *shop) {
+		before := s.newestDeadLetter().Version()
+		s.replayNewest(repairedOrder)
+		if s.newestDeadLetter().Version() == before {
+			t.Error("a form that was opened before the repair would still be accepted")
+		}
+		s.deadLetterNext()
+		s.replay()
+		s.work()
+		stored, err := s.operator().Claim(s.Context(), "", "7")
+		s.Must(err)
+		if c := stored.Claim; c.Status != claim.StatusCompleted || !c.Matches("", repairedOrder.Body) || c.Repairs[0].Before != `{"id":7}` || s.charged.Load() != 1 {
+			t.Errorf("got %+v after %d charges", c, s.charged.Load())
+		}
+	})
+}
+
+func TestQueuedRun_BulkReplaySkipsTheOriginalOfALostRepair(t *testing.T) {
+	withFailedCharge(t, rejectedCharge, func(s *shop) {
+		s.replayNewest(repairedOrder)
+		s.receive(func(r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) error {
+			return r.CompleteMessage(s.Context(), m, nil)
+		})
+		time.Sleep(time.Hour)
+		if s.newestDeadLetter().RunQueued() {
+			t.Error("the lost repair counts as queued")
+		}
+		if done, err := s.operator().Replay(s.Context(), standalone.Action{}, deadletter.ReplayOptions{}); err != nil || done.Skipped != 1 {
+			t.Errorf("replay: %+v, %v", done, err)
+		}
+	})
+}
+
+func TestQueuedRun_ReturnedAssertionCanBeMadeAgain(t *testing.T) {
+	withFailedCharge(t, handler.Outcome{Kind: handler.Unknown}, func(s *shop) {
+		assertion := deadletter.ReplayOptions{Asserted: true, ReplayDelay: 21 * time.Minute}
+		time.Sleep(time.Hour)
+		s.replayNewest(assertion)
+		s.deadLetterNext()
+		s.replayNewest(deadletter.ReplayOptions{}) // only recreates the dead letter of the failed run
+		s.work()
+		if s.newestDeadLetter().RunQueued() || s.charged.Load() != 0 {
+			t.Errorf("the run counts as queued, or has started: %d charges", s.charged.Load())
+		}
+		s.replayNewest(assertion)
+		s.work()
+		s.expect(0, "gauge [] keys [] charged 1 shipped 1")
+	})
+}
