@@ -77,6 +77,17 @@ func TestAcquire_RecognisesOwnWriteAfterLostResponse(t *testing.T) {
 	}
 }
 
+func TestAcquire_ReadsBackItsLastAttempt(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		req := w.prepared(true)
+		w.arm(control.Rule{Match: control.Match{Operation: "replace"}, Do: "drop", Times: 7}) // Acquire makes eight attempts
+		w.arm(control.Rule{Match: control.Match{Operation: "replace"}, When: "after", Do: "drop", Times: 1})
+		if c := w.acquire(w.manager("worker-1"), req).Claim(); c.Nonce != w.stored().Claim.Nonce {
+			t.Errorf("acquired %+v", c)
+		}
+	})
+}
+
 // Acquire writes again if reading the claim back shows that its write was not applied (claim/C9).
 func TestAcquire_RetriesUnappliedWrite(t *testing.T) {
 	for _, g := range acquisitions {

@@ -192,6 +192,13 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 			conflicted = current.ETag
 		}
 	}
+	// The last write may have been applied too, and no further round reads it back (C9).
+	if !a.sent.Wall.IsZero() {
+		if s, err := a.manager.read(ctx, a.record); err == nil && s != nil && AcquiredBy(s.Claim, a.owner) {
+			a.etag = s.ETag
+			return State{Kind: Acquired, Claim: s.Claim}, nil
+		}
+	}
 	if errors.Is(last, context.DeadlineExceeded) {
 		last = fmt.Errorf("%w (the timeout is %v: if Cosmos DB is only slow, raise -store-timeout)", last, a.manager.Timeout)
 	}
