@@ -132,6 +132,36 @@ func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
 	})
 }
 
+func TestFleet_NewWorkerGetsATaskBeforeTheBrokenOneFailsAgain(t *testing.T) {
+	// With a second type, the broken worker keeps receiving during the outage.
+	const handlers = nonIdempotent + "- type: other\n  request: {url: http://api.example/other}\n  idempotency: {honoured: false}\n"
+	inWorld(t, func(t *testing.T, w *world) {
+		failed := make(chan struct{})
+		w.respond = func(_ http.ResponseWriter, r *http.Request, _ string) int {
+			if r.Header.Get("Worker") != "worker-0" {
+				return http.StatusOK
+			}
+			select {
+			case failed <- struct{}{}:
+			default:
+			}
+			return http.StatusUnauthorized
+		}
+		w.replica("worker-0", handlers)
+		w.submit("flaky", "f", 60)
+		time.Sleep(20 * time.Minute)
+		<-failed // worker-0's next trial call is now minutes away
+		time.Sleep(10 * time.Second)
+		w.replica("worker-1", handlers)
+		time.Sleep(2 * time.Minute)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if len(w.effects) == 0 {
+			t.Error("the new worker has run no task")
+		}
+	})
+}
+
 func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 	for name, handlers := range map[string]string{"idempotent": idempotent, "non-idempotent": nonIdempotent, "health check": checked} {
 		t.Run(name, func(t *testing.T) {

@@ -25,7 +25,24 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
 		s.Wake, p.keepsTasks = p.wakeHeld, p.keepsTasks || p.inPlace
 	}
+	if !p.inPlace && s.Reason == ReasonOpen {
+		p.yieldForTrial(ctx)
+	}
 	return s
+}
+
+// yieldForTrial lets other workers receive the next messages, if one of them should test the downstream now. This
+// worker also yields after each failed call, but those may be minutes apart, and a new worker would get no task until
+// then. The caller holds c.mu.
+func (t *taskType) yieldForTrial(ctx context.Context) {
+	failedHere := slices.ContainsFunc(t.breakers, func(b *breaker) bool { return !b.adopted && b.shared != nil })
+	if !failedHere || !t.hasPeers(ctx) {
+		return
+	}
+	if b := t.untested(); b != nil {
+		b.offeredAt = time.Now()
+		t.c.yield.Store(true)
+	}
 }
 
 // releases reports whether the task should go to another worker, because only this worker seems to have a fault. The
