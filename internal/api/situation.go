@@ -35,6 +35,7 @@ type Offers struct {
 	Barred       bool   // no replay or resolve can start another run
 	Wake         bool   // a signal is stored, but its wake-up may be lost; repeating the signal resends it
 	Queued       bool   // an operator has requested the task's next run, and no worker has started it
+	Superseded   bool   // an operator has chosen another payload, so only a repair can run this dead letter
 	CannotSend   error  // why messages cannot be sent; if set, actions that send one are not offered
 
 	Correction wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
@@ -99,7 +100,9 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
 		o = Offers{Verdict: o.Verdict, Why: o.Why, Compensation: o.Compensation, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
 	}
-	o.Queued = m.RunQueued()
+	if o.Queued = m.RunQueued(); m.Superseded() {
+		o.Superseded, o.Replay, o.NewKey, o.Why = true, false, false, deadletter.WhySuperseded
+	}
 	return Situation{v, o}
 }
 
@@ -154,7 +157,7 @@ func (s Situation) Next() Next {
 		return NextCheck
 	case o.CannotSend != nil:
 		return NextUnblock
-	case o.Compensation.NeedsCheck():
+	case o.Compensation.NeedsCheck(), o.Superseded:
 		return NextJudge
 	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
 		return NextDiscard

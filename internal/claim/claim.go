@@ -113,6 +113,7 @@ type Waiting struct {
 	Description string `json:"description,omitzero"` // for operators
 	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
 	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
+	Body        string `json:"bodyDigest,omitzero"`  // for WaitRepair: a hash of the body that an operator sent last
 }
 
 // The values of Waiting.Reason.

@@ -8,7 +8,7 @@ import (
 
 // On an existing queue, a replay is only a message, so the claim stays FAILED until a worker receives that message.
 // The operator's tool therefore records the replay in Claim.Waiting. The record changes only what operators are shown
-// and advised. Workers ignore it, and remove it when they next acquire the claim.
+// and may do. Workers ignore it, and remove it when they next acquire the claim.
 
 // The values of Waiting.Reason for a FAILED claim whose next run an operator has requested.
 const (
@@ -38,16 +38,25 @@ func (c *Claim) AgeIgnoringQueuedRun(age time.Duration) time.Duration {
 	return age
 }
 
-// QueueRun records that an operator has sent the message that requests the given run. reason is WaitReplay or
-// WaitRepair. It records nothing if a worker has already started that run.
-func QueueRun(current *Claim, age time.Duration, run int, reason string) (next Claim, write bool) {
+// QueuedRepairHas reports whether the claim's queued run is a repair with the given message body.
+func (c *Claim) QueuedRepairHas(body []byte) bool {
+	queued := c.QueuedRun()
+	return queued != nil && queued.Body == digest(body)
+}
+
+// QueueRun records that an operator has sent the message that requests the given run. repair is that message's body if
+// it replaces the payload, and otherwise nil. QueueRun records nothing if a worker has already started the run.
+func QueueRun(current *Claim, age time.Duration, run int, repair []byte) (next Claim, write bool) {
 	if current == nil || current.Status != StatusFailed || current.Run >= run {
 		return Claim{}, false
 	}
-	if earlier := current.QueuedRun(); earlier != nil && earlier.Reason == WaitRepair {
-		reason = WaitRepair // the earlier message may still be queued
+	next = withWaiting(current, age, WaitReplay)
+	if repair != nil {
+		next.Waiting.Reason, next.Waiting.Body = WaitRepair, digest(repair)
+	} else if earlier := current.QueuedRun(); earlier != nil {
+		next.Waiting.Reason, next.Waiting.Body = earlier.Reason, earlier.Body // a plain replay does not withdraw a repair
 	}
-	return withWaiting(current, age, reason), true
+	return next, true
 }
 
 func withWaiting(current *Claim, age time.Duration, reason string) Claim {
@@ -58,13 +67,13 @@ func withWaiting(current *Claim, age time.Duration, reason string) Claim {
 }
 
 // RecordQueuedRun applies QueueRun to the stored claim.
-func (m *Manager) RecordQueuedRun(ctx context.Context, id string, run int, reason string) error {
+func (m *Manager) RecordQueuedRun(ctx context.Context, id string, run int, repair []byte) error {
 	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
-		next, write := QueueRun(current, age, run, reason)
+		next, write := QueueRun(current, age, run, repair)
 		return next, write, nil
 	})
 	if err != nil {
-		return fmt.Errorf("record the %s in claim %s: %w", reason, id, err)
+		return fmt.Errorf("record the queued run in claim %s: %w", id, err)
 	}
 	return nil
 }

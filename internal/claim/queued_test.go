@@ -7,11 +7,11 @@ import (
 
 func TestQueueRun_RecordsOnlyARunThatHasNotStarted(t *testing.T) {
 	for _, c := range []*Claim{nil, {Status: StatusInProgress, Run: 1}, {Status: StatusCompleted, Run: 1}, {Status: StatusFailed, Run: 2}} {
-		if _, write := QueueRun(c, 0, 2, WaitReplay); write {
+		if _, write := QueueRun(c, 0, 2, nil); write {
 			t.Errorf("run 2 was recorded in %+v", c)
 		}
 	}
-	queued, write := QueueRun(&Claim{Status: StatusFailed, Run: 1, Fence: 3}, 0, 2, WaitReplay)
+	queued, write := QueueRun(&Claim{Status: StatusFailed, Run: 1, Fence: 3}, 0, 2, nil)
 	if !write || queued.QueuedRun() == nil || queued.WaitingFor() != nil {
 		t.Fatalf("got %+v, write %t", queued, write)
 	}
@@ -22,9 +22,9 @@ func TestQueueRun_RecordsOnlyARunThatHasNotStarted(t *testing.T) {
 }
 
 func TestQueueRun_RetainsARepairAndTheAgeOfTheFailure(t *testing.T) {
-	first, _ := QueueRun(&Claim{Status: StatusFailed, Run: 1}, time.Hour, 2, WaitRepair)
-	second, _ := QueueRun(&first, time.Minute, 2, WaitReplay)
-	if got := second.QueuedRun().Reason; got != WaitRepair {
+	first, _ := QueueRun(&Claim{Status: StatusFailed, Run: 1}, time.Hour, 2, []byte("new"))
+	second, _ := QueueRun(&first, time.Minute, 2, nil)
+	if got := second.QueuedRun().Reason; got != WaitRepair || !second.QueuedRepairHas([]byte("new")) {
 		t.Errorf("got the reason %q", got)
 	}
 	if got, want := second.AgeIgnoringQueuedRun(time.Minute), 62*time.Minute-2*clockResolution; got != want {

@@ -134,6 +134,7 @@ func (t namedTask) next() (lines []string) {
 		if o.Compensation.Missing {
 			lines = append(lines, uncompensated(t.Workflow)...)
 		}
+		offer(o.Superseded && o.Repair, "to repair it again", "dead-letters replay", "--payload @FILE")
 		fix := o.Correction
 		offer(o.Resolve && fix.Step != "", "to correct the value of step "+fix.Step+valueLike(fix.Example), "resolve",
 			"--step "+shellWord(fix.Step), "--result-ref "+refOrPlaceholder(fix.ResultRef), "--value VALUE")

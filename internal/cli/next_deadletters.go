@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
@@ -47,8 +48,8 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	op.Consumer, op.Bus, op.Claims, op.Records, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), db.Finder(), a.StoreLimit
 
 	// Reading all of the task's dead letters can be costly: it may scan every claim, to identify the messages that
-	// Service Bus itself dead-lettered. So unless a run is queued, first check whether any message has reused the key.
-	if !t.Offers.Queued {
+	// Service Bus itself dead-lettered. So unless an operator has acted, first check whether any message has reused the key.
+	if !t.Offers.Queued && !t.Discarded {
 		switch found, err := deadLettersOf(ctx, op, c.ID, deadletter.Filter{Reason: message.IdempotencyKeyReused}); {
 		case err != nil:
 			return unchecked
@@ -60,18 +61,20 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	if err != nil {
 		return unchecked
 	}
-	if queued := c.QueuedRun(); queued != nil && queued.Reason == claim.WaitRepair && found.runGone && found.returned == "" {
-		return slices.Insert(found.next(t), 0, "its repair did not arrive: supply the corrected payload again, because a plain replay runs the old one")
+	// The claim's record of a discard or a queued run is outdated, so base the advice on the task's dead letter.
+	if (t.Discarded || found.runGone) && found.own != nil {
+		t.Situation = api.SituationOfMessage(*found.own, s.Source)
 	}
 	return found.next(t)
 }
 
 // claimLetters summarises the dead letters of one claim.
 type claimLetters struct {
-	all      []string // the IDs of all of them
-	lastRun  []string // the IDs of those that the task's last run left
-	returned string   // the ID of a replay that was dead-lettered before its run started
-	runGone  bool     // the claim records a queued run, but its message is lost or dead-lettered
+	all      []string            // the IDs of all of them
+	lastRun  []string            // the IDs of those that the task's last run left
+	own      *deadletter.Message // one of lastRun, or nil
+	returned string              // the ID of a replay that was dead-lettered before its run started
+	runGone  bool                // the claim records a queued run, but its message is lost or dead-lettered
 
 	corrections int                // how many have a payload that the task has never had
 	newest      deadletter.Message // the correction that was sent last
@@ -89,7 +92,7 @@ func deadLettersOf(ctx context.Context, op *standalone.Operator, claimID string,
 				found.newest = m
 			}
 		case !m.NeverRan() && !m.OfAnotherRun():
-			found.lastRun = append(found.lastRun, m.ID)
+			found.lastRun, found.own = append(found.lastRun, m.ID), &m
 		}
 		return nil
 	})
@@ -101,7 +104,11 @@ func (l claimLetters) next(t namedTask) []string {
 	t.letters, t.Offers.Queued = l.lastRun, t.Offers.Queued && !l.runGone
 	switch {
 	case l.returned != "":
-		return []string{"its replay was dead-lettered before it could start; to see why: " + t.commandByID([]string{l.returned}, "dead-letters show")}
+		lines := []string{"its replay was dead-lettered before it could start; to see why: " + t.commandByID([]string{l.returned}, "dead-letters show")}
+		if l.corrections > 0 {
+			lines = append(lines, l.nextOfCorrection(t)...)
+		}
+		return lines
 	case t.Offers.Queued, l.corrections == 0:
 		return t.next()
 	case len(l.lastRun) == 0:

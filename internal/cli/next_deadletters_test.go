@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
@@ -79,11 +80,14 @@ func TestNext_LeadsFromAListToMessagesThatNeverRan(t *testing.T) {
 func TestNext_OffersNothingElseWhileARunIsQueued(t *testing.T) {
 	t.Parallel()
 	const replay = "dead-letters replay --queue=shop --reason=r "
-	for advice, other := range map[string]string{"if it corrects": "--all", "once the cause is fixed": "--sequence=2 --new-key --dry-run"} {
+	for advice, other := range map[string]struct{ flags, want string }{
+		"if it corrects":          {"--all", deadletter.WhySuperseded},
+		"once the cause is fixed": {"--sequence=2 --new-key --dry-run", "already has a queued replay"},
+	} {
 		s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`)
 		s.expectOnly(t, advised(t, s, "find rejected", advice), command.ExitOK, "replayed", "queued")
 		s.expectOnly(t, "find rejected", command.ExitOK, api.AdviceWhileQueued, "dead-letters replay")
-		s.expectOnly(t, replay+other, command.ExitOK, "a queued", "DownstreamRejected replayed")
+		s.expectOnly(t, replay+other.flags, command.ExitOK, other.want, "DownstreamRejected replayed")
 		s.expectOnly(t, "dead-letters discard --all --queue=shop --reason=r", command.ExitOK, "discarded")
 		s.expectOnly(t, "find rejected", command.ExitOK, api.AdviceWhileQueued, "discarded", "taskctl")
 	}
@@ -150,4 +154,23 @@ func TestNext_SelectsByIDIfTheKeyHasSeveralPayloads(t *testing.T) {
 	if !strings.Contains(got, "replay --sequence 1-abcd --new-key") {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestNext_OffersADeadLetterThatRemainsAfterADiscard(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
+	s.expectOnly(t, "dead-letters discard --sequence=1 --queue=shop --reason=r", command.ExitOK, "discarded")
+	s.expectOnly(t, advised(t, s, "find rejected", "once the cause is fixed"), command.ExitOK, "replayed")
+}
+
+func TestNext_OffersOnlyARepairAfterALostRepair(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`)
+	manager := claim.Manager{Store: s.OpenCosmos("operator").Claims(), Timeout: time.Minute}
+	s.Must(manager.RecordQueuedRun(t.Context(), standalone.ClaimID("shop", "ship", "rejected"), 2, []byte("lost")))
+	s.Hub.Jump(claim.OverdueAfter + time.Minute)
+	s.expectOnly(t, "find rejected", command.ExitOK, "to repair it again", "once the cause is fixed", "to replay it")
+	const replay = "dead-letters replay rejected --queue=shop --reason=r"
+	s.expectOnly(t, replay, command.ExitFailed, "has since sent a repair")
+	s.expectOnly(t, replay+` --payload={"id":"rejected"}`, command.ExitOK, "replayed")
 }

@@ -129,6 +129,9 @@ func claimTask(source Source, key string, stored *claim.Stored, letters []deadle
 	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
 		return m.ClaimID != stored.Claim.ID || m.NeverRan() && !m.Returned() || m.Verdict == deadletter.AlreadyDone
 	})
+	if i := slices.IndexFunc(own, deadletter.Message.Returned); i >= 0 {
+		return messageTask(source, own[i], rejectedForm{})
+	}
 	if len(own) > 0 {
 		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
 	}

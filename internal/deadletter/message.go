@@ -167,7 +167,8 @@ func (m Message) Version() string {
 	if m.Claim == nil {
 		return "none"
 	}
-	return fmt.Sprintf("%d.%d.%d.%s%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.Status, cmp.Or(m.Claim.QueuedRun(), &claim.Waiting{}).Reason)
+	queued := cmp.Or(m.Claim.QueuedRun(), &claim.Waiting{})
+	return fmt.Sprintf("%d.%d.%d.%s%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.Status, queued.Reason+queued.Body)
 }
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.

@@ -21,16 +21,22 @@ func (m Message) RecordQueuedRun(ctx context.Context, claims claim.Store, timeou
 	case m.Claim == nil, run <= m.Claim.Run:
 		return nil
 	}
-	reason := claim.WaitReplay
-	if sent.Text(delivery.PropertyRepair) != "" {
-		reason = claim.WaitRepair
+	repair := sent.NewBody
+	if repair == nil && sent.RepairedClaim() != "" {
+		repair = sent.Body
 	}
-	return manager.RecordQueuedRun(ctx, m.ClaimID, run, reason)
+	return manager.RecordQueuedRun(ctx, m.ClaimID, run, repair)
 }
 
-// Returned reports whether m is an operator's replay that was dead-lettered before its run could start, for example
-// because no worker had the handler. The claim then still records the run as queued.
-func (m Message) Returned() bool { return m.Claim.QueuedRun() != nil && m.Run > m.Claim.Run }
+// requestsQueuedRun reports whether m is an operator's replay that was dead-lettered before its run could start, for
+// example because no worker had the handler. The claim then still records the run as queued.
+func (m Message) requestsQueuedRun() bool { return m.Claim.QueuedRun() != nil && m.Run > m.Claim.Run }
+
+// Returned reports whether m is the message of the claim's queued run, which is therefore no longer queued. After
+// several repairs, only the last one counts.
+func (m Message) Returned() bool {
+	return m.requestsQueuedRun() && (m.Claim.QueuedRun().Reason == claim.WaitReplay || m.Claim.QueuedRepairHas(m.Body))
+}
 
 // RunQueued reports whether another message, which an operator has sent, is about to start the task's next run.
 func (m Message) RunQueued() bool { return m.Claim.QueuedRun() != nil && !m.Returned() && !m.RunLost }
@@ -41,12 +47,12 @@ func (m Message) returnedRepair() bool {
 	return m.Returned() && !m.NeverRan() && m.RepairedClaim() == m.Claim.ID
 }
 
-// Competes reports whether a replay of m may run another payload than the one that an operator has already sent.
-func (m Message) Competes(o ReplayOptions) bool {
-	if m.Repairs(o) {
-		return m.RunQueued()
-	}
-	// Even if a repair's message is lost, the operator has decided against the payload that failed.
+// WhySuperseded is the advice for a dead letter for which Superseded returns true.
+const WhySuperseded = "an operator has since sent a repair, which has not started: if that is neither queued nor dead-lettered, repair the task again with the payload that should run"
+
+// Superseded reports whether an operator has chosen another payload than m's, in a repair that no worker has started.
+// A plain replay of m would overrule that choice, even if the repair's message is lost.
+func (m Message) Superseded() bool {
 	queued := m.Claim.QueuedRun()
-	return queued != nil && queued.Reason == claim.WaitRepair && !m.Returned()
+	return queued != nil && queued.Reason == claim.WaitRepair && !m.Returned() && !m.NeverRan() && m.Repairable() == nil
 }

@@ -52,15 +52,20 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 		}
 		m, err := r.Replay(options)
 		run := started.of(r.Message)
+		superseded, competes := r.Superseded() && options.Body == nil, r.RunQueued() && r.Repairs(options)
 		switch {
+		case superseded && len(a.IDs) > 0:
+			return nil, errors.New(deadletter.WhySuperseded)
+		case superseded:
+			return nil, excludedError(deadletter.WhySuperseded)
 		case len(a.IDs) > 0:
-			if err == nil && r.Competes(options) {
-				o.warn("the task of %s already has a queued or lost %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
+			if err == nil && competes {
+				o.warn("the task of %s already has a queued %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
 			}
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
-		case r.Competes(options):
-			return nil, excludedError("their tasks have a queued or lost run, which may have another payload: see taskctl find, or select them by ID")
+		case competes:
+			return nil, excludedError("their tasks have a queued run, which may have another payload: see taskctl find, or select them by ID")
 		case run > 0:
 			m, err = r.JoinRun(run, options), nil
 		case a.Filter.Verdict == "" && !a.Filter.Replays(r.Verdict):

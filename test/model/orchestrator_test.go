@@ -222,7 +222,7 @@ func (m *model) queueRun(s state) {
 	if r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
 		return
 	}
-	if next, write := m.rules.queueRun(r.claim(), age(s.stale), int(s.run), claim.WaitReplay); write {
+	if next, write := m.rules.queueRun(r.claim(), age(s.stale), int(s.run), nil); write {
 		m.fault(s, "an operator records a queued run", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(next))) })
 	}
 }

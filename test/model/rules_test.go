@@ -16,7 +16,7 @@ type rules struct {
 	examine          func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool)
 	cancelClaim      func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, bool)
 	discard          func(current *claim.Claim, age time.Duration, fence int64, p claim.Policy) (claim.Claim, bool)
-	queueRun         func(current *claim.Claim, age time.Duration, run int, reason string) (claim.Claim, bool)
+	queueRun         func(current *claim.Claim, age time.Duration, run int, repair []byte) (claim.Claim, bool)
 	resolve          func(current claim.Claim, r claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error)
 	effect           func(*claim.Claim) string
 	eligible         func(*claim.Claim, time.Time) claim.Eligibility

@@ -102,3 +102,22 @@ func TestQueuedRun_ReturnedAssertionCanBeMadeAgain(t *testing.T) {
 		s.expect(0, "gauge [] keys [] charged 1 shipped 1")
 	})
 }
+
+func TestQueuedRun_OnlyTheLastOfTwoReturnedReplaysRuns(t *testing.T) {
+	for _, earlier := range []deadletter.ReplayOptions{{}, {Body: []byte(`{"id":7,"n":1}`)}} {
+		withFailedCharge(t, rejectedCharge, func(s *shop) {
+			s.replayNewest(earlier)
+			s.replayNewest(repairedOrder)
+			s.deadLetterNext()
+			if !s.newestDeadLetter().RunQueued() {
+				t.Error("the earlier replay hides the queued repair")
+			}
+			s.deadLetterNext()
+			s.replay()
+			s.work()
+			if stored, err := s.operator().Claim(s.Context(), "", "7"); err != nil || !stored.Claim.Matches("", repairedOrder.Body) || s.charged.Load() != 1 {
+				t.Errorf("got %+v, %v after %d charges", stored.Claim, err, s.charged.Load())
+			}
+		})
+	}
+}
