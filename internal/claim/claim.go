@@ -114,6 +114,7 @@ type Waiting struct {
 	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
 	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
 	Body        string `json:"bodyDigest,omitzero"`  // for WaitRepair: a hash of the body that an operator sent last
+	Several     bool   `json:"several,omitzero"`     // set after a replay: more than one message requests the next run
 }
 
 // The values of Waiting.Reason.

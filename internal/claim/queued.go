@@ -44,19 +44,36 @@ func (c *Claim) QueuedRepairHas(body []byte) bool {
 	return queued != nil && queued.Body == digest(body)
 }
 
-// QueueRun records that an operator has sent the message that requests the given run. repair is that message's body if
-// it replaces the payload, and otherwise nil. QueueRun records nothing if a worker has already started the run.
-func QueueRun(current *Claim, age time.Duration, run int, repair []byte) (next Claim, write bool) {
-	if current == nil || current.Status != StatusFailed || current.Run >= run {
+// RunRequest describes a message that an operator has sent to run a failed task again.
+type RunRequest struct {
+	Run    int    // the run that the message requests
+	Repair []byte // the message's body if it replaces the task's payload, and otherwise nil
+	Resent bool   // the message takes the place of an earlier request that was dead-lettered
+}
+
+// QueueRun records that an operator has sent r. It records nothing if a worker has already started the run.
+func QueueRun(current *Claim, age time.Duration, r RunRequest) (next Claim, write bool) {
+	if current == nil || current.Status != StatusFailed || current.Run >= r.Run {
 		return Claim{}, false
 	}
 	next = withWaiting(current, age, WaitReplay)
-	if repair != nil {
-		next.Waiting.Reason, next.Waiting.Body = WaitRepair, digest(repair)
-	} else if earlier := current.QueuedRun(); earlier != nil {
+	if earlier := current.QueuedRun(); earlier != nil {
 		next.Waiting.Reason, next.Waiting.Body = earlier.Reason, earlier.Body // a plain replay does not withdraw a repair
+		next.Waiting.Several = earlier.Several || !r.Resent
+	}
+	if r.Repair != nil {
+		next.Waiting.Reason, next.Waiting.Body = WaitRepair, digest(r.Repair)
 	}
 	return next, true
+}
+
+// UnqueueRun removes the record of a queued run whose message is gone. It changes nothing if the claim no longer has
+// the given fence.
+func UnqueueRun(current *Claim, age time.Duration, fence int64) (next Claim, write bool) {
+	if current.QueuedRun() == nil || current.Fence != fence {
+		return Claim{}, false
+	}
+	return withWaiting(current, age, waitOperator), true
 }
 
 func withWaiting(current *Claim, age time.Duration, reason string) Claim {
@@ -67,9 +84,9 @@ func withWaiting(current *Claim, age time.Duration, reason string) Claim {
 }
 
 // RecordQueuedRun applies QueueRun to the stored claim.
-func (m *Manager) RecordQueuedRun(ctx context.Context, id string, run int, repair []byte) error {
+func (m *Manager) RecordQueuedRun(ctx context.Context, id string, r RunRequest) error {
 	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
-		next, write := QueueRun(current, age, run, repair)
+		next, write := QueueRun(current, age, r)
 		return next, write, nil
 	})
 	if err != nil {
@@ -78,14 +95,11 @@ func (m *Manager) RecordQueuedRun(ctx context.Context, id string, run int, repai
 	return nil
 }
 
-// ClearQueuedRun removes the record of a queued run whose message is gone. It does nothing if the claim no longer has
-// the given fence.
+// ClearQueuedRun applies UnqueueRun to the stored claim.
 func (m *Manager) ClearQueuedRun(ctx context.Context, id string, fence int64) error {
 	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
-		if current.QueuedRun() == nil || current.Fence != fence {
-			return Claim{}, false, nil
-		}
-		return withWaiting(current, age, waitOperator), true, nil
+		next, write := UnqueueRun(current, age, fence)
+		return next, write, nil
 	})
 	if err != nil {
 		return fmt.Errorf("clear the queued run of claim %s: %w", id, err)

@@ -7,11 +7,11 @@ import (
 
 func TestQueueRun_RecordsOnlyARunThatHasNotStarted(t *testing.T) {
 	for _, c := range []*Claim{nil, {Status: StatusInProgress, Run: 1}, {Status: StatusCompleted, Run: 1}, {Status: StatusFailed, Run: 2}} {
-		if _, write := QueueRun(c, 0, 2, nil); write {
+		if _, write := QueueRun(c, 0, RunRequest{Run: 2}); write {
 			t.Errorf("run 2 was recorded in %+v", c)
 		}
 	}
-	queued, write := QueueRun(&Claim{Status: StatusFailed, Run: 1, Fence: 3}, 0, 2, nil)
+	queued, write := QueueRun(&Claim{Status: StatusFailed, Run: 1, Fence: 3}, 0, RunRequest{Run: 2})
 	if !write || queued.QueuedRun() == nil || queued.WaitingFor() != nil {
 		t.Fatalf("got %+v, write %t", queued, write)
 	}
@@ -22,8 +22,8 @@ func TestQueueRun_RecordsOnlyARunThatHasNotStarted(t *testing.T) {
 }
 
 func TestQueueRun_RetainsARepairAndTheAgeOfTheFailure(t *testing.T) {
-	first, _ := QueueRun(&Claim{Status: StatusFailed, Run: 1}, time.Hour, 2, []byte("new"))
-	second, _ := QueueRun(&first, time.Minute, 2, nil)
+	first, _ := QueueRun(&Claim{Status: StatusFailed, Run: 1}, time.Hour, RunRequest{Run: 2, Repair: []byte("new")})
+	second, _ := QueueRun(&first, time.Minute, RunRequest{Run: 2})
 	if got := second.QueuedRun().Reason; got != WaitRepair || !second.QueuedRepairHas([]byte("new")) {
 		t.Errorf("got the reason %q", got)
 	}

@@ -167,7 +167,7 @@ func TestNext_OffersOnlyARepairAfterALostRepair(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`)
 	manager := claim.Manager{Store: s.OpenCosmos("operator").Claims(), Timeout: time.Minute}
-	s.Must(manager.RecordQueuedRun(t.Context(), standalone.ClaimID("shop", "ship", "rejected"), 2, []byte("lost")))
+	s.Must(manager.RecordQueuedRun(t.Context(), standalone.ClaimID("shop", "ship", "rejected"), claim.RunRequest{Run: 2, Repair: []byte("lost")}))
 	s.Hub.Jump(claim.OverdueAfter + time.Minute)
 	s.expectOnly(t, "find rejected", command.ExitOK, "to repair it again", "once the cause is fixed", "to replay it")
 	const replay = "dead-letters replay rejected --queue=shop --reason=r"

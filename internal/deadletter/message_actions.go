@@ -141,7 +141,7 @@ func (m Message) FailAbandoned(ctx context.Context, claims claim.Store, timeout 
 // worker holds the claim, no retry is scheduled, and no later run is queued or has a dead letter of its own.
 func (m Message) CarriesTask() bool {
 	if m.RunQueued() || m.Returned() {
-		return m.Returned()
+		return !m.MayRunAnyway()
 	}
 	if m.failed() && m.abandoned == nil && max(m.Run, m.FailedRun().Run) < m.Claim.Run {
 		return false

@@ -12,7 +12,7 @@ import (
 func TestQueuedRun_DistinguishesAReturnedReplayFromALeftover(t *testing.T) {
 	failed := claim.Claim{ID: "c", Status: claim.StatusFailed, Run: 1, Fence: 1}
 	failed.Pending.CallStarted, failed.Failure = true, &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}
-	queued, _ := claim.QueueRun(&failed, time.Hour, 2, nil)
+	queued, _ := claim.QueueRun(&failed, time.Hour, claim.RunRequest{Run: 2})
 	for run, returned := range map[int]bool{1: false, 2: true} {
 		m := Message{Run: run}
 		m.OriginalEnqueuedAt = time.Now()

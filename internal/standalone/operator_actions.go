@@ -184,8 +184,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 		switch {
 		case len(a.IDs) > 0, a.Filter.Discards(r.Verdict, r.NeedsCheck()):
 			return func() error {
-				if r.RunQueued() && len(a.IDs) > 0 {
-					o.warn("discarding %s does not stop the queued %s of its task", r.ID, r.Claim.QueuedRun().Reason)
+				if r.MayRunAnyway() && len(a.IDs) > 0 {
+					o.warn("the task of %s may still run, because a discard does not stop a replay or repair that is queued", r.ID)
 				}
 				if !r.CarriesTask() {
 					return nil

@@ -51,7 +51,7 @@
 //     crash or a late write.
 //   - An operator cancels (a task or its parent), replays (with the same or a new key) or resolves.
 //   - An operator records a discard in the claim, although the task still has a message.
-//   - An operator records a queued replay in the claim, while a worker may be acquiring it.
+//   - An operator records or clears a queued replay in the claim, while a worker may be acquiring it.
 //   - A lock, a lease, a message or the key window expires; notBefore or notAfter passes.
 //
 // # Limits

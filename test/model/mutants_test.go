@@ -108,12 +108,20 @@ var mutants = []mutant{
 			return claim.Discard(current, age, fence, p)
 		}
 	}, "non-idempotent", 2, neverFinishes},
+	{"recording a queued run hides an unknown outcome", func(r *rules) {
+		r.queueRun = func(current *claim.Claim, age time.Duration, req claim.RunRequest) (claim.Claim, bool) {
+			return claim.QueueRun(withoutDoubt(current), age, req)
+		}
+	}, "non-idempotent", 3, secondEffect},
+	{"clearing a queued run hides an unknown outcome", func(r *rules) {
+		r.unqueueRun = func(current *claim.Claim, age time.Duration, fence int64) (claim.Claim, bool) {
+			return claim.UnqueueRun(withoutDoubt(current), age, fence)
+		}
+	}, "non-idempotent", 3, secondEffect},
 	{"a failed claim is reopened although its effect is unknown", func(r *rules) {
 		r.acquire = func(current *claim.Claim, age time.Duration, req claim.Request, owner string, p claim.Policy) (claim.Claim, claim.State, bool) {
 			if current != nil && current.Failure != nil && req.Run > current.Run {
-				known := *current.Failure
-				known.Outcome = journal.EffectNone
-				current.Failure = &known
+				current = withoutDoubt(current)
 			}
 			return claim.Acquire(current, age, req, owner, p)
 		}
@@ -207,4 +215,12 @@ var mutants = []mutant{
 	// applied, which is true so far. A worker with the non-idempotent version of the handler then calls without a key,
 	// and both calls are applied.
 	{"a replay with an assertion does not wait for calls in flight", func(r *rules) { r.assertionWaits = false }, "idempotent and non-idempotent", 3, secondEffect},
+}
+
+// withoutDoubt changes a failed claim to state, falsely, that its call had no effect.
+func withoutDoubt(c *claim.Claim) *claim.Claim {
+	known := *c.Failure
+	known.Outcome = journal.EffectNone
+	c.Failure = &known
+	return c
 }

@@ -215,15 +215,19 @@ func (m *model) discard(s state) {
 	}
 }
 
-// queueRun records in a failed claim that its replay is queued. That write can race with the worker that receives the
-// replay.
+// queueRun records in a failed claim that its replay is queued, or removes that record. Either write can race with the
+// worker that receives the replay.
 func (m *model) queueRun(s state) {
 	r := m.records.list[s.cur]
 	if r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
 		return
 	}
-	if next, write := m.rules.queueRun(r.claim(), age(s.stale), int(s.run), nil); write {
+	if next, write := m.rules.queueRun(r.claim(), age(s.stale), claim.RunRequest{Run: int(s.run)}); write {
 		m.fault(s, "an operator records a queued run", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(next))) })
+		// The model's state omits the record, because no worker reads it. So remove it from the claim that was just built.
+		if cleared, write := m.rules.unqueueRun(&next, age(s.stale), next.Fence); write {
+			m.fault(s, "an operator clears a queued run", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(cleared))) })
+		}
 	}
 }
 

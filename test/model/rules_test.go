@@ -16,7 +16,8 @@ type rules struct {
 	examine          func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool)
 	cancelClaim      func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, bool)
 	discard          func(current *claim.Claim, age time.Duration, fence int64, p claim.Policy) (claim.Claim, bool)
-	queueRun         func(current *claim.Claim, age time.Duration, run int, repair []byte) (claim.Claim, bool)
+	queueRun         func(current *claim.Claim, age time.Duration, r claim.RunRequest) (claim.Claim, bool)
+	unqueueRun       func(current *claim.Claim, age time.Duration, fence int64) (claim.Claim, bool)
 	resolve          func(current claim.Claim, r claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error)
 	effect           func(*claim.Claim) string
 	eligible         func(*claim.Claim, time.Time) claim.Eligibility
@@ -41,7 +42,8 @@ type rules struct {
 }
 
 var product = rules{
-	acquire: claim.Acquire, examine: claim.Examine, cancelClaim: claim.Cancel, discard: claim.Discard, queueRun: claim.QueueRun, resolve: claim.Resolve,
+	acquire: claim.Acquire, examine: claim.Examine, cancelClaim: claim.Cancel, discard: claim.Discard, resolve: claim.Resolve,
+	queueRun: claim.QueueRun, unqueueRun: claim.UnqueueRun,
 	acquiredBy: claim.AcquiredBy, readBack: claim.ReadBack,
 	next: execution.Next, cancel: execution.Cancel, replay: execution.Replay, resolveExecution: execution.Resolve,
 	writesCallStarted: true, ownerPerAcquire: true, uniqueRetryIDs: true, deadLetterReadsClaim: true, assertionWaits: true,

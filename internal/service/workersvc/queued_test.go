@@ -1,6 +1,7 @@
 package workersvc_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -117,6 +118,49 @@ func TestQueuedRun_OnlyTheLastOfTwoReturnedReplaysRuns(t *testing.T) {
 			s.work()
 			if stored, err := s.operator().Claim(s.Context(), "", "7"); err != nil || !stored.Claim.Matches("", repairedOrder.Body) || s.charged.Load() != 1 {
 				t.Errorf("got %+v, %v after %d charges", stored.Claim, err, s.charged.Load())
+			}
+		})
+	}
+}
+
+// discardNewest discards a dead letter of order 7. It returns whether the claim records that, and the warnings.
+func (s *shop) discardNewest() (recorded bool, warnings string) {
+	op := s.operator()
+	op.Warn = func(text string) { warnings += text }
+	_, err := op.Discard(s.Context(), standalone.Action{Selection: standalone.Selection{IDs: []string{s.newestDeadLetter().ID}}})
+	s.Must(err)
+	stored, err := op.Claim(s.Context(), "", "7")
+	s.Must(err)
+	return stored.Claim.Discarded(), warnings
+}
+
+func TestQueuedRun_DiscardIsRecordedOnlyIfTheTaskCannotRun(t *testing.T) {
+	for actions, runs := range map[string]bool{
+		"replay":                           true,
+		"replay return":                    false,
+		"replay return replay return":      false,
+		"replay replay return":             true,
+		"repair repair return":             true,
+		"replay replay return wait":        true,
+		"replay replay return return wait": false,
+	} {
+		withFailedCharge(t, rejectedCharge, func(s *shop) {
+			for action := range strings.FieldsSeq(actions) {
+				switch action {
+				case "replay":
+					s.replayNewest(deadletter.ReplayOptions{})
+				case "repair":
+					s.replayNewest(repairedOrder)
+				case "return":
+					s.deadLetterNext()
+				case "wait":
+					time.Sleep(time.Hour)
+				}
+			}
+			recorded, warnings := s.discardNewest()
+			s.work()
+			if recorded == runs || strings.Contains(warnings, "may still run") != runs || (s.charged.Load() == 1) != runs {
+				t.Errorf("%s: recorded %t, warnings %q, %d charges", actions, recorded, warnings, s.charged.Load())
 			}
 		})
 	}
