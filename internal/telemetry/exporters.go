@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"go.opentelemetry.io/contrib/exporters/autoexport"
 	"go.opentelemetry.io/otel/attribute"
@@ -35,7 +36,7 @@ func (p *Providers) startExporters(ctx context.Context, o Options, requested []e
 		case metrics:
 			err = p.metrics(ctx, who, e.exporter, o.Getenv)
 		case logs:
-			err = p.logs(ctx, who, e.exporter == "otlp" && onlyFallback)
+			err = p.logs(ctx, who, e.exporter == "otlp" && onlyFallback, o.Getenv)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("set up OTEL_%s_EXPORTER=%s (exporters are otlp, console and none, for metrics prometheus too; OTLP protocols are grpc and http/protobuf): %w", e.signal, e.exporter, err))
@@ -92,15 +93,15 @@ func (p *Providers) metrics(ctx context.Context, who *resource.Resource, exporte
 	return nil
 }
 
-func (p *Providers) logs(ctx context.Context, who *resource.Resource, onlyFallback bool) error {
+func (p *Providers) logs(ctx context.Context, who *resource.Resource, onlyFallback bool, getenv func(string) string) error {
 	exporter, err := autoexport.NewLogExporter(ctx)
 	if err != nil {
 		return err
 	}
 	f := &fallback{confirming: make(chan struct{}, 1)}
 	var batching []sdklog.BatchProcessorOption
-	if onlyFallback {
-		// Override OTEL_BLRP_MAX_QUEUE_SIZE. A smaller queue could drop a record whose console line is then discarded too.
+	if size, err := strconv.Atoi(getenv("OTEL_BLRP_MAX_QUEUE_SIZE")); onlyFallback && err == nil && size < 4*maxUnconfirmed {
+		// A smaller queue could drop a record whose console line is then discarded too.
 		batching = append(batching, sdklog.WithMaxQueueSize(4*maxUnconfirmed))
 	}
 	sdk := sdklog.NewLoggerProvider(sdklog.WithProcessor(sdklog.NewBatchProcessor(watchedExporter{exporter, f}, batching...)), sdklog.WithResource(who))
