@@ -52,6 +52,14 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 	return found, err
 }
 
+// Circumstances reads the Cosmos DB clock, and the pauses and outages of all task types.
+func (f Finder) Circumstances(ctx context.Context) (c claim.Circumstances, err error) {
+	if c.Now, err = f.now(ctx); err == nil {
+		c.Types, err = f.d.Types().States(ctx)
+	}
+	return c, err
+}
+
 // Waiting searches a consumer's claims for workflows that are still waiting for a signal. It requests no further
 // page once it has found limit claims.
 func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
@@ -86,16 +94,22 @@ type claimSearch struct {
 	limit                      int // the number of claims after which no further page is requested
 }
 
-func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
+func (f Finder) now(ctx context.Context) (time.Time, error) {
 	clock := &operation{name: "read the Cosmos DB clock"}
-	err = f.d.onItems(ctx, clock, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+	err := f.d.onItems(ctx, clock, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(searchesID), searchesID, nil)
 		return err
 	})
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
+		return time.Time{}, err
+	}
+	return clock.serverTime(), nil
+}
+
+func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
+	if found.Now, err = f.now(ctx); err != nil {
 		return found, err
 	}
-	found.Now = clock.serverTime()
 	units := 0.0
 	for i := 1; i < len(s.ages) && found.Unsearched.IsZero(); i++ {
 		newest := found.Now.Add(-s.ages[i-1])

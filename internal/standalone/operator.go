@@ -80,6 +80,8 @@ type Records interface {
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)
 	// Late searches for a consumer's claims that have the given status and may be overdue.
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
+	// Circumstances reads the Cosmos DB clock, and the pauses and outages of all task types.
+	Circumstances(ctx context.Context) (claim.Circumstances, error)
 	// Waiting searches for a consumer's claims whose workflows are still waiting for a signal. limit is approximate.
 	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
 	// Unfinished searches for a consumer's running and failed tasks that have the given business key.

@@ -83,12 +83,12 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 // the pauses, outages and backlog at most once. If that fails, it assumes that the message is still queued.
 func (o *Operator) lostRuns(ctx context.Context) func(*claim.Stored) bool {
 	circumstances := sync.OnceValues(func() (claim.Circumstances, error) {
-		late, err := o.Records.Late(ctx, o.ConsumerName(), claim.StatusFailed)
-		// Late reads the pauses and outages only if it finds a claim. Without them, let no claim count as overdue.
-		if late.AllRead = len(late.Claims) > 0; err == nil {
-			late.Backlog, err = o.Bus.Oldest(ctx, o.Source.Entity(), o.Source.RetryQueue)
+		c, err := o.Records.Circumstances(ctx)
+		c.AllRead = true // skip the check for dead letters: a replay that was dead-lettered is no longer queued either
+		if err == nil {
+			c.Backlog, err = o.Bus.Oldest(ctx, o.Source.Entity(), o.Source.RetryQueue)
 		}
-		return late.Circumstances, err
+		return c, err
 	})
 	return func(s *claim.Stored) bool {
 		if s.Claim.QueuedRun() == nil || s.Age <= claim.OverdueAfter || o.Records == nil {
