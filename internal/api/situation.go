@@ -100,9 +100,7 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
 		o = Offers{Verdict: o.Verdict, Why: o.Why, Compensation: o.Compensation, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
 	}
-	if o.Queued = m.RunQueued(); m.Superseded() {
-		o.Superseded, o.Replay, o.NewKey, o.Why = true, false, false, deadletter.WhySuperseded
-	}
+	o.Queued, o.Superseded = m.RunQueued(), m.Superseded()
 	return Situation{v, o}
 }
 

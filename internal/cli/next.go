@@ -24,7 +24,7 @@ import (
 type namedTask struct {
 	api.Situation
 	name, sourceFlags string
-	letters           []string // the IDs of the task's dead letters; set only if a message with another payload has the same key
+	letters           []string // the IDs of the dead letters of the task's last run; empty unless they were read
 }
 
 // reasonFlag ends a suggested command. The operator replaces <TEXT>. The angle brackets make a shell reject a

@@ -81,7 +81,7 @@ func TestNext_OffersNothingElseWhileARunIsQueued(t *testing.T) {
 	t.Parallel()
 	const replay = "dead-letters replay --queue=shop --reason=r "
 	for advice, other := range map[string]struct{ flags, want string }{
-		"if it corrects":          {"--all", deadletter.WhySuperseded},
+		"if it corrects":          {"--all", deadletter.ErrSuperseded.Error()},
 		"once the cause is fixed": {"--sequence=2 --new-key --dry-run", "already has a queued replay"},
 	} {
 		s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`, `ship {"id":"rejected","n":3}`)
@@ -173,4 +173,15 @@ func TestNext_OffersOnlyARepairAfterALostRepair(t *testing.T) {
 	const replay = "dead-letters replay rejected --queue=shop --reason=r"
 	s.expectOnly(t, replay, command.ExitFailed, "has since sent a repair")
 	s.expectOnly(t, replay+` --payload={"id":"rejected"}`, command.ExitOK, "replayed")
+}
+
+func TestStandalone_ReplaysAnOldPayloadOnlyByID(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
+	const replay = "standalone replay --queue=shop --reason=r "
+	s.expectOnly(t, replay+`1 --payload={"id":"rejected","n":2}`, command.ExitOK, "replayed")
+	s.expectOnly(t, "dead-letters list --queue=shop --output=json", command.ExitOK, "has since sent a repair")
+	s.expectOnly(t, replay+"--all", command.ExitOK, "has since sent a repair", "DownstreamRejected replayed")
+	s.expectOnly(t, replay+"2 --dry-run", command.ExitOK, "from before an operator's repair")
+	s.expectOnly(t, replay+"2", command.ExitOK, "DownstreamRejected replayed")
 }

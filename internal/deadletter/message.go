@@ -73,6 +73,9 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	default:
 		m.Verdict, m.Why = Inert, whyInert
 	}
+	if m.Superseded() {
+		m.Why = ErrSuperseded.Error()
+	}
 	// Use the claim's details only if the claim has this message's payload.
 	if m.Verdict != PayloadConflict && !m.replaced() {
 		m.Why, m.Compensation = withResolvedSteps(m.Why, m.Claim), CompensationOf(m.Claim)

@@ -22,6 +22,7 @@ type ReplayOptions struct {
 	Asserted    bool          // the operator confirms that nothing was applied
 	NewKey      bool          // call with a new idempotency key
 	Body        []byte        // if set, it replaces the whole body: see Repairable
+	KeepPayload bool          // replay this payload even if an operator has since sent a repair
 	By          string        // the operator, for the history of a repair
 	ReplayDelay time.Duration // how long after a failure its last call may still take effect
 }
@@ -78,6 +79,8 @@ func (m Message) JoinRun(run int, o ReplayOptions) delivery.Dead {
 
 func (m Message) checkReplay(o ReplayOptions) error {
 	switch {
+	case m.Superseded() && !o.KeepPayload:
+		return ErrSuperseded
 	case m.Verdict == PayloadConflict && m.Reason == message.RepairRejected, m.Event == receipt.KeyTaken, m.Event == receipt.Contested:
 		return errors.New(m.Why)
 	case m.Verdict == PayloadConflict && m.Repairable() == nil:

@@ -2,6 +2,7 @@ package deadletter
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -53,8 +54,8 @@ func (m Message) returnedRepair() bool {
 	return m.Returned() && !m.NeverRan() && m.RepairedClaim() == m.Claim.ID
 }
 
-// WhySuperseded is the advice for a dead letter for which Superseded returns true.
-const WhySuperseded = "an operator has since sent a repair, which has not started: if that is neither queued nor dead-lettered, repair the task again with the payload that should run"
+// ErrSuperseded rejects the plain replay of a dead letter for which Superseded returns true.
+var ErrSuperseded = errors.New("an operator has since sent a repair, which has not started: if that is neither queued nor dead-lettered, repair the task again with the payload that should run")
 
 // Superseded reports whether an operator has chosen another payload than m's, in a repair that no worker has started.
 // A plain replay of m would overrule that choice, even if the repair's message is lost.

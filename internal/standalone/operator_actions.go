@@ -52,16 +52,16 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 		}
 		m, err := r.Replay(options)
 		run := started.of(r.Message)
-		superseded, competes := r.Superseded() && options.Body == nil, r.RunQueued() && r.Repairs(options)
+		competes := r.RunQueued() && r.Repairs(options)
 		switch {
-		case superseded && len(a.IDs) > 0:
-			return nil, errors.New(deadletter.WhySuperseded)
-		case superseded:
-			return nil, excludedError(deadletter.WhySuperseded)
 		case len(a.IDs) > 0:
 			if err == nil && competes {
 				o.warn("the task of %s already has a queued %s: if the payloads differ, only the one that reaches a worker first runs", r.ID, r.Claim.QueuedRun().Reason)
+			} else if err == nil && r.Superseded() && options.Body == nil {
+				o.warn("%s has the payload from before an operator's repair: if that repair is still queued, only the one that reaches a worker first runs", r.ID)
 			}
+		case errors.Is(err, deadletter.ErrSuperseded):
+			return nil, excludedError(err.Error())
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
 		case competes:

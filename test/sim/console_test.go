@@ -262,7 +262,8 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		if l.OfAnotherRun() {
 			how = replayChoice{} // the product advises a plain replay for the dead letter of another run
 		}
-		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, ReplayDelay: c.pace.replaySettle})
+		// As "taskctl standalone replay ID" does, overrule another operator's repair that has not started.
+		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", KeepPayload: true, NewKey: how.newKey, Asserted: how.asserted, ReplayDelay: c.pace.replaySettle})
 		if err == nil {
 			err = l.FailAbandoned(ctx, c.db.Claims(), storeTimeout, "operator")
 		}
@@ -321,7 +322,7 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 }
 
 func (c queueConsole) replayAllSafe() bool {
-	return c.act("", func(l deadletter.Message) bool { return l.Verdict == deadletter.Safe }, c.replayWith(replayChoice{}))
+	return c.act("", func(l deadletter.Message) bool { return l.Verdict == deadletter.Safe && !l.Superseded() }, c.replayWith(replayChoice{}))
 }
 
 func (c queueConsole) deadLetters(id string) (letters []listedLetter, ok bool) {
