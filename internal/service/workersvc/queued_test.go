@@ -1,12 +1,14 @@
 package workersvc_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/handler"
@@ -164,4 +166,18 @@ func TestQueuedRun_DiscardIsRecordedOnlyIfTheTaskCannotRun(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestQueuedRun_RunsAlthoughItCannotBeRecorded(t *testing.T) {
+	withFailedCharge(t, rejectedCharge, func(s *shop) {
+		s.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "replace", Client: "taskctl"}, Do: "answer", Status: http.StatusForbidden})
+		op, warnings := s.operator(), ""
+		op.Warn = func(text string) { warnings += text }
+		done, err := op.Replay(s.Context(), standalone.Action{}, deadletter.ReplayOptions{})
+		if err != nil || done.Done != 2 || !strings.Contains(warnings, "is queued and will run") {
+			t.Errorf("got %+v, %v with the warnings %q", done, err, warnings)
+		}
+		s.work()
+		s.expect(0, "gauge [] keys [] charged 1 shipped 1")
+	})
 }
