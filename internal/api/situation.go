@@ -36,6 +36,7 @@ type Offers struct {
 	Wake         bool   // a signal is stored, but its wake-up may be lost; repeating the signal resends it
 	Queued       bool   // an operator has requested the task's next run, and no worker has started it
 	Superseded   bool   // an operator has chosen another payload, so only a repair can run this dead letter
+	AfterDiscard bool   // an operator has discarded the task, but this dead letter remains; always show Why
 	CannotSend   error  // why messages cannot be sent; if set, actions that send one are not offered
 
 	Correction wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
@@ -100,7 +101,7 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
 		o = Offers{Verdict: o.Verdict, Why: o.Why, Compensation: o.Compensation, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
 	}
-	o.Queued, o.Superseded = m.RunQueued(), m.Superseded()
+	o.Queued, o.Superseded, o.AfterDiscard = m.RunQueued(), m.Superseded(), m.OfDiscardedTask()
 	return Situation{v, o}
 }
 

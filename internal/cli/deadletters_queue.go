@@ -131,7 +131,8 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 	}
 	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
 		a.OnePayload = !b.alias && b.filter.Key != "" // as with a key argument, the operator may mean the task or its correction
-		o.KeepPayload = b.alias && len(a.IDs) > 0     // scripts for release 0.3.0 may rely on this
+		// Scripts for release 0.3.0 may replay a task after a discard or a repair, so "taskctl standalone" only warns.
+		a.WithDiscarded, o.KeepPayload = b.alias, b.alias && len(a.IDs) > 0
 		return op.Replay(c.Context(), a, o)
 	})
 }

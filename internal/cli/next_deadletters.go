@@ -65,6 +65,10 @@ func (a *app) nextOfClaim(ctx context.Context, s claimSource, stored claim.Store
 	if (t.Discarded || found.runGone) && found.own != nil {
 		t.Situation = api.SituationOfMessage(*found.own, s.Source)
 	}
+	if c.Discarded() && len(found.all) > 0 {
+		discard := "to leave it discarded, remove its remaining dead letters: " + t.commandByID(found.all, "dead-letters discard", reasonFlag)
+		return append([]string{deadletter.WhyDiscarded, discard}, found.next(t)...)
+	}
 	return found.next(t)
 }
 

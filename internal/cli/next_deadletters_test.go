@@ -9,6 +9,8 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -160,6 +162,15 @@ func TestNext_OffersADeadLetterThatRemainsAfterADiscard(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
 	s.expectOnly(t, "dead-letters discard --sequence=1 --queue=shop --reason=r", command.ExitOK, "discarded")
+	for _, read := range []string{"find rejected", "get rejected", "dead-letters show rejected", "standalone replay --all --dry-run"} {
+		s.expectOnly(t, read+" --queue=shop", command.ExitOK, deadletter.WhyDiscarded)
+	}
+	runCases(t, s.env, []commandCase{
+		{"dead-letters replay --all --queue=shop --reason=r", command.ExitOK, "because an operator has discarded their tasks"},
+		{"dead-letters replay --failure=DownstreamRejected --queue=shop --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be replayed"},
+		{"standalone replay --all --queue=shop --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be replayed"},
+		{advised(t, s, "find rejected", "to leave it discarded") + " --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be discarded"},
+	})
 	s.expectOnly(t, advised(t, s, "find rejected", "once the cause is fixed"), command.ExitOK, "replayed")
 }
 
@@ -184,4 +195,30 @@ func TestStandalone_ReplaysAnOldPayloadOnlyByID(t *testing.T) {
 	s.expectOnly(t, replay+"--all", command.ExitOK, "has since sent a repair", "DownstreamRejected replayed")
 	s.expectOnly(t, replay+"2 --dry-run", command.ExitOK, "from before an operator's repair")
 	s.expectOnly(t, replay+"2", command.ExitOK, "DownstreamRejected replayed")
+}
+
+func TestNext_PointsToADeadLetteredReplay(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`)
+	s.expectOnly(t, "dead-letters replay rejected --queue=shop --reason=r", command.ExitOK, "replayed")
+	receiver, err := s.ServiceBusSDK("explorer").NewReceiverForQueue("shop", nil)
+	s.Must(err)
+	replays, err := receiver.ReceiveMessages(t.Context(), 1, nil)
+	s.Must(err)
+	s.Must(receiver.DeadLetterMessage(t.Context(), replays[0], nil))
+	s.Must(receiver.Close(t.Context()))
+	runCases(t, s.env, []commandCase{{advised(t, s, "find rejected", "its replay was dead-lettered"), command.ExitOK, "id 2 key rejected"}})
+}
+
+func TestSignal_AdvisesWaitingForAQueuedRun(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `approve {"id":"7"}`)
+	record := s.OpenCosmos("worker").Claims().Record(standalone.ClaimID("shop", "approve", "7"))
+	stored, err := record.Read(t.Context())
+	s.Must(err)
+	stored.Claim.Status, stored.Claim.Failure = claim.StatusFailed, &journal.Failure{Reason: message.HandlerChanged}
+	queued, _ := claim.QueueRun(&stored.Claim, 0, claim.RunRequest{Run: 2})
+	_, err = record.Replace(t.Context(), queued, stored.ETag)
+	s.Must(err)
+	s.expectOnly(t, `signal 7 approval {"approved":true} --queue=shop`, command.ExitFailed, "wait until a worker has started its replay", "replay or resolve")
 }

@@ -195,6 +195,8 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
+	case t.Offers.AfterDiscard:
+		return "Discard this dead letter too, unless the task should run after all."
 	case next == api.NextWait:
 		return sentence(api.AdviceWhileQueued)
 	case next == api.NextDiscard:
@@ -212,7 +214,7 @@ func (t task) Advice() string {
 // Why explains why a replay of the task is or is not safe. It returns "" if other text on the page covers that.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
-	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.Queued || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {
+	if !t.Offers.Compensation.Unverified && !t.Offers.AfterDiscard && (t.Discarded || t.Offers.Queued || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {
 		return ""
 	}
 	return t.Offers.Why

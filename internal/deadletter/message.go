@@ -80,7 +80,17 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	if m.Verdict != PayloadConflict && !m.replaced() {
 		m.Why, m.Compensation = withResolvedSteps(m.Why, m.Claim), CompensationOf(m.Claim)
 	}
+	if m.OfDiscardedTask() {
+		m.Why = WhyDiscarded + "; " + m.Why
+	}
 }
+
+// WhyDiscarded precedes all advice for a dead letter of a discarded task. The claim cannot prevent a second effect if
+// the operator has had the work done in another way.
+const WhyDiscarded = "an operator has discarded its task, so run it only if its work was not done by hand or under another key"
+
+// OfDiscardedTask reports whether an operator has given up m's task, for example by discarding a duplicate of m.
+func (m Message) OfDiscardedTask() bool { return m.Claim != nil && m.Claim.Discarded() }
 
 const whyInert = "a replay fails again unless the worker's configuration has changed"
 

@@ -64,6 +64,8 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 			return nil, excludedError(err.Error())
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
+		case r.OfDiscardedTask() && !r.NeverRan() && !a.WithDiscarded && !a.Filter.NamesFailure():
+			return nil, excludedError("an operator has discarded their tasks: discard them too or, if their work was not done in another way, select them by ID or --failure")
 		case competes:
 			return nil, excludedError("their tasks have a queued run, which may have another payload: see taskctl find, or select them by ID")
 		case run > 0:
@@ -84,6 +86,9 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 		}
 		if err == nil && a.DryRun {
 			err = o.predictSend(ctx, m)
+		}
+		if err == nil && r.OfDiscardedTask() {
+			o.warn("dead letter %s: %s", r.ID, deadletter.WhyDiscarded)
 		}
 		return func() error {
 			if run == 0 || len(a.IDs) > 0 {

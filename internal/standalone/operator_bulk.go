@@ -21,6 +21,8 @@ type Action struct {
 	// OnePayload makes a replay with a new key reject a task for which Filter matches different payloads. Without it,
 	// the replay runs the payload that failed, and skips the others.
 	OnePayload bool
+	// WithDiscarded makes a bulk replay include the tasks that an operator has discarded.
+	WithDiscarded bool
 	// IfVersion, if set, is the Message.Version that the operator last saw. The action fails with ErrChanged if the
 	// version has changed since. It requires that dead letters are selected by ID.
 	IfVersion string

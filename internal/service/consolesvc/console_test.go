@@ -192,6 +192,18 @@ func TestConsole_AssertionNeedsTheClaimThatWasSeen(t *testing.T) {
 	})
 }
 
+func TestConsole_WarnsOfADuplicateOfADiscardedTask(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1}`)
+		c.request("/message/discard?source=orders&id=1", fill(c.request("/message?source=orders&id=1", nil), "discard"))
+		c.send("orders", `{"id":1}`)
+		for _, page := range []string{"/message?source=orders&id=2", "/find?key=1"} {
+			c.expect(c.request(page, nil), "Discard this dead letter too", "by hand or under another key", `id="replay"`)
+		}
+		c.expect(c.request("/dead-letters/replay", url.Values{"source": {"orders"}, "filter": {"{}"}}), "0 to replay, 1 skipped")
+	})
+}
+
 func TestConsole_ShowsNoMessageWithoutReadRole(t *testing.T) {
 	withConsole(t, func(c *console) {
 		c.send("orders", `{"id":1,"iban":"DE89"}`)
