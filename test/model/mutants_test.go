@@ -112,16 +112,18 @@ var mutants = []mutant{
 		r.queueRun = func(current *claim.Claim, age time.Duration, req claim.RunRequest) (claim.Claim, bool) {
 			return claim.QueueRun(withoutDoubt(current), age, req)
 		}
-	}, "non-idempotent", 3, secondEffect},
+	}, "non-idempotent", 2, effectDenied},
 	{"clearing a queued run hides an unknown outcome", func(r *rules) {
 		r.unqueueRun = func(current *claim.Claim, age time.Duration, fence int64) (claim.Claim, bool) {
 			return claim.UnqueueRun(withoutDoubt(current), age, fence)
 		}
-	}, "non-idempotent", 3, secondEffect},
+	}, "non-idempotent", 2, effectDenied},
 	{"a failed claim is reopened although its effect is unknown", func(r *rules) {
 		r.acquire = func(current *claim.Claim, age time.Duration, req claim.Request, owner string, p claim.Policy) (claim.Claim, claim.State, bool) {
 			if current != nil && current.Failure != nil && req.Run > current.Run {
-				current = withoutDoubt(current)
+				known := *current.Failure
+				known.Outcome = journal.EffectNone
+				current.Failure = &known
 			}
 			return claim.Acquire(current, age, req, owner, p)
 		}
@@ -222,5 +224,6 @@ func withoutDoubt(c *claim.Claim) *claim.Claim {
 	known := *c.Failure
 	known.Outcome = journal.EffectNone
 	c.Failure = &known
+	c.WithdrawCall()
 	return c
 }

@@ -222,7 +222,7 @@ func (m *model) queueRun(s state) {
 	if r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
 		return
 	}
-	if next, write := m.rules.queueRun(r.claim(), age(s.stale), claim.RunRequest{Run: int(s.run)}); write {
+	if next, write := m.rules.queueRun(r.claim(), age(s.stale), claim.RunRequest{Run: int(r.run) + 1}); write {
 		m.fault(s, "an operator records a queued run", noWorker, func(t *state) { m.apply(t, m.records.id(abstract(next))) })
 		// The model's state omits the record, because no worker reads it. So remove it from the claim that was just built.
 		if cleared, write := m.rules.unqueueRun(&next, age(s.stale), next.Fence); write {
