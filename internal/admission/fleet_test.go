@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/admission"
 	"oneeffect/internal/message"
+	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/typestate"
 )
 
@@ -451,6 +452,24 @@ func TestHandOn_TwoWorkersDoNotStayInStep(t *testing.T) {
 			time.Sleep(offset)
 			w.submit("healthy", "h", 1)
 			w.wantEffects(5*time.Second, 2)
+		})
+	}
+}
+
+// Each worker first receives the other's task. If they then took one message each in turn, they would always get the
+// same task again.
+func TestHandOn_WorkersWithOneSlotSwapTheirTasks(t *testing.T) {
+	oneSlot := func(cfg *workersvc.Config) { cfg.Slots = 1 }
+	for offset := 100 * time.Millisecond; offset < time.Second; offset += 200 * time.Millisecond {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.replica("worker-0", healthy, oneSlot)
+			time.Sleep(time.Second)
+			w.replica("worker-1", idempotent, oneSlot)
+			time.Sleep(20 * time.Second)
+			w.submit("flaky", "f", 1)
+			time.Sleep(offset)
+			w.submit("healthy", "h", 1)
+			w.wantEffects(6*time.Second, 2)
 		})
 	}
 }

@@ -72,7 +72,7 @@ const (
 func (w *world) worker(handlers string) (stop func()) { return w.replica("worker", handlers) }
 
 // replica starts a worker with the given id. The downstream receives the id in the header Worker.
-func (w *world) replica(id, handlers string) (stop func()) {
+func (w *world) replica(id, handlers string, changes ...func(*workersvc.Config)) (stop func()) {
 	w.metrics = sdkmetric.NewManualReader()
 	downstream := http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if w.emulators.Hub.Isolated(id) { // the test has cut this worker off, to simulate a crash
@@ -84,6 +84,9 @@ func (w *world) replica(id, handlers string) (stop func()) {
 	})
 	_, stop = services.StartWorker(w.emulators, id, func(cfg *workersvc.Config, deps *process.Deps) {
 		cfg.HandlersYAML = []byte(handlers)
+		for _, change := range changes {
+			change(cfg)
+		}
 		deps.HTTPTransport, deps.Telemetry.Metrics = inprocess.Transport(downstream), sdkmetric.NewMeterProvider(sdkmetric.WithReader(w.metrics))
 	})
 	return stop

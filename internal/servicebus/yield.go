@@ -60,9 +60,23 @@ func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	if !s.Yield {
 		r.yield.own.Store(d.Received.UnixNano())
 	}
-	if failed := r.Yield != nil && r.Yield(); failed || s.Yield {
+	// After a rest, look past the first waiting message, which is often the task that caused the rest. Otherwise two
+	// receivers that take one message at a time could alternate, and each would always get the other's task.
+	lookFurther := r.yield.firstAfterRest(d.Received) && s.Yield
+	if failed := r.Yield != nil && r.Yield(); (failed || s.Yield) && !lookFurther {
 		r.yield.request(s.Yield)
 	}
+}
+
+// firstAfterRest reports whether a message was received just as a rest ended. It returns true only once for each rest.
+func (y *yielder) firstAfterRest(received time.Time) bool {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	if received.Before(y.restUntil) || received.Sub(y.restUntil) > yieldBatch {
+		return false
+	}
+	y.restUntil = time.Time{}
+	return true
 }
 
 // request makes the receiver yield, so that other receivers get the next messages. It does nothing if the receiver has
