@@ -109,12 +109,12 @@ func (c *Claim) Unstarted() bool {
 
 // Waiting explains why no worker is running a task.
 type Waiting struct {
-	Reason      string `json:"reason"`               // one of the Wait constants
-	Description string `json:"description,omitzero"` // for operators
-	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
-	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
-	Body        string `json:"bodyDigest,omitzero"`  // for WaitRepair: a hash of the body that an operator sent last
-	Several     bool   `json:"several,omitzero"`     // set after a replay: more than one message requests the next run
+	Reason      string   `json:"reason"`               // one of the Wait constants
+	Description string   `json:"description,omitzero"` // for operators
+	Fence       int64    `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
+	AgeSeconds  int      `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
+	Body        string   `json:"bodyDigest,omitzero"`  // for WaitRepair: a hash of the body that an operator sent last
+	Requests    []string `json:"requests,omitzero"`    // the ids of the replay messages that may still start the next run
 }
 
 // The values of Waiting.Reason.

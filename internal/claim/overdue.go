@@ -92,15 +92,16 @@ func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Cla
 	return next, true
 }
 
-// RecordDiscard records in the claim that an operator has discarded the task's message. The function Discard
-// decides whether the claim is changed.
-func (m *Manager) RecordDiscard(ctx context.Context, id string, fence int64) error {
-	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
-		next, write := Discard(current, age, fence, m.Policy)
+// RecordDiscard records in the claim that an operator has discarded the task's message. DiscardUnlessQueued
+// decides whether the claim is changed. queued is true if a replay may still start the task.
+func (m *Manager) RecordDiscard(ctx context.Context, id string, fence int64, gone []string) (queued bool, err error) {
+	_, err = m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
+		next, write := DiscardUnlessQueued(current, age, fence, gone, m.Policy)
+		queued = next.QueuedRun() != nil
 		return next, write, nil
 	})
 	if err != nil {
-		return fmt.Errorf("record the discard in claim %s: %w", id, err)
+		return false, fmt.Errorf("record the discard in claim %s: %w", id, err)
 	}
-	return nil
+	return queued, nil
 }

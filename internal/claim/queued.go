@@ -3,6 +3,7 @@ package claim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -44,11 +45,15 @@ func (c *Claim) QueuedRepairHas(body []byte) bool {
 	return queued != nil && queued.Body == digest(body)
 }
 
+// maxRequests limits Waiting.Requests. The oldest ids are dropped first.
+const maxRequests = 20
+
 // RunRequest describes a message that an operator has sent to run a failed task again.
 type RunRequest struct {
-	Run    int    // the run that the message requests
-	Repair []byte // the message's body if it replaces the task's payload, and otherwise nil
-	Resent bool   // the message takes the place of an earlier request that was dead-lettered
+	Run    int      // the run that the message requests
+	Repair []byte   // the message's body if it replaces the task's payload, and otherwise nil
+	ID     string   // identifies the message
+	Gone   []string // the ids of earlier requests that are known to be dead-lettered or lost
 }
 
 // QueueRun records that an operator has sent r. It records nothing if a worker has already started the run.
@@ -59,8 +64,10 @@ func QueueRun(current *Claim, age time.Duration, r RunRequest) (next Claim, writ
 	next = withWaiting(current, age, WaitReplay)
 	if earlier := current.QueuedRun(); earlier != nil {
 		next.Waiting.Reason, next.Waiting.Body = earlier.Reason, earlier.Body // a plain replay does not withdraw a repair
-		next.Waiting.Several = earlier.Several || !r.Resent
+		next.Waiting.Requests = earlier.requestsWithout(r.Gone)
 	}
+	requests := append(next.Waiting.Requests, r.ID)
+	next.Waiting.Requests = requests[max(len(requests)-maxRequests, 0):]
 	if r.Repair != nil {
 		next.Waiting.Reason, next.Waiting.Body = WaitRepair, digest(r.Repair)
 	}
@@ -74,6 +81,22 @@ func UnqueueRun(current *Claim, age time.Duration, fence int64) (next Claim, wri
 		return Claim{}, false
 	}
 	return withWaiting(current, age, waitOperator), true
+}
+
+// DiscardUnlessQueued is like Discard, but records no discard while a replay may still start the task. gone has the ids
+// of the requests that no longer can, and they are removed from the record.
+func DiscardUnlessQueued(current *Claim, age time.Duration, fence int64, gone []string, p Policy) (next Claim, write bool) {
+	queued := current.QueuedRun()
+	if queued == nil || len(queued.requestsWithout(gone)) == 0 {
+		return Discard(current, age, fence, p)
+	}
+	next = withWaiting(current, age, queued.Reason)
+	next.Waiting.Body, next.Waiting.Requests = queued.Body, queued.requestsWithout(gone)
+	return next, len(next.Waiting.Requests) < len(queued.Requests)
+}
+
+func (w *Waiting) requestsWithout(gone []string) []string {
+	return slices.DeleteFunc(slices.Clone(w.Requests), func(id string) bool { return slices.Contains(gone, id) })
 }
 
 func withWaiting(current *Claim, age time.Duration, reason string) Claim {

@@ -266,6 +266,9 @@ func (s *messageStream) addMessage(r standalone.Result, result string) error {
 	if v.FailedStep != "" && v.Result == "" && !r.NeverRan() && !named {
 		detail = "step " + v.FailedStep + ": " + strings.TrimPrefix(detail, fmt.Sprintf("step %q: ", v.FailedStep))
 	}
+	if v.Result == "" && !s.released && (r.OfDiscardedTask() || r.Superseded()) {
+		detail = v.Why // the verdict alone would invite a replay
+	}
 	if len(r.Remaining) > 0 {
 		detail += "; remaining steps: " + strings.Join(r.Remaining, ", ")
 	}

@@ -162,16 +162,25 @@ func TestNext_OffersADeadLetterThatRemainsAfterADiscard(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
 	s.expectOnly(t, "dead-letters discard --sequence=1 --queue=shop --reason=r", command.ExitOK, "discarded")
-	for _, read := range []string{"find rejected", "get rejected", "dead-letters show rejected", "standalone replay --all --dry-run"} {
+	for _, read := range []string{"find rejected", "get rejected", "dead-letters show rejected", "dead-letters list", "standalone replay --all --dry-run"} {
 		s.expectOnly(t, read+" --queue=shop", command.ExitOK, deadletter.WhyDiscarded)
 	}
 	runCases(t, s.env, []commandCase{
 		{"dead-letters replay --all --queue=shop --reason=r", command.ExitOK, "because an operator has discarded their tasks"},
-		{"dead-letters replay --failure=DownstreamRejected --queue=shop --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be replayed"},
+		{"dead-letters replay --failure=DownstreamRejected --queue=shop --reason=r", command.ExitOK, "because an operator has discarded their tasks"},
 		{"standalone replay --all --queue=shop --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be replayed"},
 		{advised(t, s, "find rejected", "to leave it discarded") + " --dry-run", command.ExitOK, "2 rejected ship DownstreamRejected would be discarded"},
 	})
 	s.expectOnly(t, advised(t, s, "find rejected", "once the cause is fixed"), command.ExitOK, "replayed")
+}
+
+func TestReplay_SkipsTheCorrectionOfADiscardedTask(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected","n":2}`)
+	s.expectOnly(t, "dead-letters discard --sequence=1 --queue=shop --reason=r", command.ExitOK, "discarded")
+	if got := replayConflicts(t, s); strings.Contains(got.out, "replayed") || !strings.Contains(got.errOut, "has discarded their tasks") {
+		t.Errorf("got %+v, want the correction skipped", got)
+	}
 }
 
 func TestNext_OffersOnlyARepairAfterALostRepair(t *testing.T) {

@@ -2,6 +2,7 @@ package deadletter
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -117,6 +118,9 @@ func (m Message) Resubmission(reason string) delivery.Dead {
 		delete(out.Properties, name)
 	}
 	out.Properties[delivery.PropertyReplayReason] = message.Line(reason)
+	if m.Claim != nil {
+		out.Properties[delivery.PropertyReplay] = m.ClaimID + " " + rand.Text()[:8]
+	}
 	return out
 }
 
@@ -144,7 +148,7 @@ func (m Message) FailAbandoned(ctx context.Context, claims claim.Store, timeout 
 // worker holds the claim, no retry is scheduled, and no later run is queued or has a dead letter of its own.
 func (m Message) CarriesTask() bool {
 	if m.RunQueued() || m.Returned() {
-		return !m.MayRunAnyway()
+		return m.Returned()
 	}
 	if m.failed() && m.abandoned == nil && max(m.Run, m.FailedRun().Run) < m.Claim.Run {
 		return false

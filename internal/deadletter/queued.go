@@ -26,7 +26,8 @@ func (m Message) RecordQueuedRun(ctx context.Context, claims claim.Store, timeou
 	if repair == nil && sent.RepairedClaim() != "" {
 		repair = sent.Body
 	}
-	return manager.RecordQueuedRun(ctx, m.ClaimID, claim.RunRequest{Run: run, Repair: repair, Resent: m.requestsQueuedRun()})
+	_, id := sent.ReplayIDs()
+	return manager.RecordQueuedRun(ctx, m.ClaimID, claim.RunRequest{Run: run, Repair: repair, ID: id, Gone: m.GoneRequests()})
 }
 
 // requestsQueuedRun reports whether m is an operator's replay that was dead-lettered before its run could start, for
@@ -42,10 +43,14 @@ func (m Message) Returned() bool {
 // RunQueued reports whether another message, which an operator has sent, is about to start the task's next run.
 func (m Message) RunQueued() bool { return m.Claim.QueuedRun() != nil && !m.Returned() && !m.RunLost }
 
-// MayRunAnyway reports whether the task may run even if m is discarded. Unlike RunQueued, it is also true if m is one of
-// several replays, because the claim does not show whether the others were dead-lettered too.
-func (m Message) MayRunAnyway() bool {
-	return m.RunQueued() || m.Returned() && m.Claim.QueuedRun().Several && !m.RunLost
+// GoneRequests returns the ids of the task's replays that are no longer queued. That is m itself if it is a replay, or
+// all of them if they are overdue.
+func (m Message) GoneRequests() []string {
+	if m.RunLost {
+		return m.Claim.QueuedRun().Requests
+	}
+	_, id := m.ReplayIDs()
+	return []string{id}
 }
 
 // returnedRepair reports whether m is a repair that was dead-lettered before a worker could check its new payload.

@@ -29,6 +29,7 @@ const (
 	PropertyRun          = "oneeffect-run"
 	PropertyAsserted     = "oneeffect-asserted"
 	PropertyNewKey       = "oneeffect-new-key"
+	PropertyReplay       = "oneeffect-replay" // the id of the claim, a space, and a random id for this replay
 	PropertyReplayReason = "oneeffect-replay-reason"
 	PropertyRepair       = "oneeffect-repair" // the id of the claim whose payload the message replaces, or NoClaim
 	PropertyRepairedBy   = "oneeffect-repaired-by"

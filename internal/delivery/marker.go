@@ -33,6 +33,12 @@ func (m Metadata) FailedRun() FailedRun {
 // PropertyClaim on a dead letter and removes it in a replay, whereas another tool leaves it in place.
 func (m Metadata) Resubmitted() bool { return m.Text(PropertyClaim) != "" }
 
+// ReplayIDs decodes the message's PropertyReplay. Both ids are empty unless it is the replay of a task with a claim.
+func (m Metadata) ReplayIDs() (claimID, requestID string) {
+	claimID, requestID, _ = strings.Cut(m.Text(PropertyReplay), " ")
+	return claimID, requestID
+}
+
 // RepairProperties are the application properties that mark a replay with a new payload. The next replay of the
 // message removes them.
 var RepairProperties = []string{PropertyRepair, PropertyRepairedBy, PropertyReplacedBody}

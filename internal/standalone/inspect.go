@@ -89,7 +89,7 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 			}
 		}
 		if stored == nil && err == nil {
-			stored, err = in.claimToRepair(ctx, m)
+			stored, err = in.claimOfReplay(ctx, m)
 		}
 		m.Unidentified = stored == nil
 	}
@@ -104,15 +104,21 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 	return m, err
 }
 
-// claimToRepair returns m's claim if m is a repair that no worker has started, and otherwise nil. Such a message cannot
-// be identified by its payload, because the claim still has the old one.
-func (in *Inspector) claimToRepair(ctx context.Context, m deadletter.Message) (*claim.Stored, error) {
-	if named := message.CheckExecutionID(m.RepairedClaim()) == nil; !named {
+// claimOfReplay returns the claim that an operator's replay or repair names, or nil. A search cannot find that claim if
+// a duplicate created it, or if the message is a repair and the claim still has the old payload.
+func (in *Inspector) claimOfReplay(ctx context.Context, m deadletter.Message) (*claim.Stored, error) {
+	id, _ := m.ReplayIDs()
+	if named := message.CheckExecutionID(id) == nil; !named {
 		return nil, nil
 	}
-	stored, err := in.read(ctx, m.RepairedClaim())
-	if err != nil || stored == nil || stored.Claim.QueuedRun() == nil || stored.Claim.Run >= m.Run {
+	stored, err := in.read(ctx, id)
+	// The claim belongs to another consumer if a tool has resubmitted that consumer's dead letter to the topic.
+	if err != nil || stored == nil || stored.Claim.Origin == nil || stored.Claim.Origin.Consumer != in.Consumer {
 		return nil, err
+	}
+	c := &stored.Claim
+	if unstartedRepair := m.RepairedClaim() == id && c.Run < m.Run; !unstartedRepair && !hasPayloadOf(m.Dead, c) {
+		return nil, nil
 	}
 	return stored, nil
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"maps"
+	"slices"
 	"strconv"
 
 	"oneeffect/internal/claim"
@@ -64,8 +66,8 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 			return nil, excludedError(err.Error())
 		case r.Lapsed() && !a.Filter.NamesFailure():
 			return nil, excludedError("they expired before they ran: select them by ID or --failure if they are still wanted")
-		case r.OfDiscardedTask() && !r.NeverRan() && !a.WithDiscarded && !a.Filter.NamesFailure():
-			return nil, excludedError("an operator has discarded their tasks: discard them too or, if their work was not done in another way, select them by ID or --failure")
+		case r.OfDiscardedTask() && !a.WithDiscarded:
+			return nil, excludedError("an operator has discarded their tasks: discard them too or, if their work was not done in another way, select them by ID")
 		case competes:
 			return nil, excludedError("their tasks have a queued run, which may have another payload: see taskctl find, or select them by ID")
 		case run > 0:
@@ -185,17 +187,18 @@ func (o *Operator) announce(ctx context.Context, m deadletter.Message, reason st
 // may have succeeded is removed only if the operator has selected it explicitly.
 func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, error) {
 	b := bulkRun{Action: a, o: o, bulk: deadletter.Bulk[*Result]{Discard: true}}
+	mayRun := map[string]string{} // for each claim that still has a queued run, the ID of a discarded dead letter
 	b.bulk.Plan = func(r *Result) (func() error, error) {
 		switch {
 		case len(a.IDs) > 0, a.Filter.Discards(r.Verdict, r.NeedsCheck()):
 			return func() error {
-				if r.MayRunAnyway() && len(a.IDs) > 0 {
-					o.warn("the task of %s may still run, because a discard does not stop a replay or repair that is queued", r.ID)
-				}
-				if !r.CarriesTask() {
+				if !r.CarriesTask() && !r.RunQueued() {
 					return nil
 				}
-				if err := o.RecordDiscard(ctx, r.Claim); err != nil {
+				queued, err := o.manager().RecordDiscard(ctx, r.ClaimID, r.Claim.Fence, r.GoneRequests())
+				if delete(mayRun, r.ClaimID); queued || err != nil && r.RunQueued() {
+					mayRun[r.ClaimID] = r.ID
+				} else if err != nil {
 					o.warn("the task of dead letter %s will be listed as overdue: %v", r.ID, err)
 				}
 				return nil
@@ -209,7 +212,11 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 		}
 		return nil, excludedError("a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure")
 	}
-	return b.run(ctx)
+	progress, err := b.run(ctx)
+	if len(mayRun) > 0 {
+		o.warn("the task of %s may still run, because a discard does not stop a queued replay or repair: see taskctl find", someOf(slices.Sorted(maps.Values(mayRun))))
+	}
+	return progress, err
 }
 
 // sendRun sends the message that runs a dead letter's task again, and then records that in the claim. If only the

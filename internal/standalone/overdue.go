@@ -103,9 +103,10 @@ func (o *Operator) lostRuns(ctx context.Context) func(*claim.Stored) bool {
 }
 
 // RecordDiscard notes in a claim that an operator has discarded its message, so that the claim is not reported as
-// overdue. It does nothing if a worker has acquired the claim since c was read.
+// overdue. It records no discard if the task has been replayed or has run since c was read.
 func (o *Operator) RecordDiscard(ctx context.Context, c *claim.Claim) error {
-	return o.manager().RecordDiscard(ctx, c.ID, c.Fence)
+	_, err := o.manager().RecordDiscard(ctx, c.ID, c.Fence, cmp.Or(c.QueuedRun(), &claim.Waiting{}).Requests)
+	return err
 }
 
 // deadLettered identifies the tasks that have a dead letter. A message that Service Bus itself dead-lettered carries

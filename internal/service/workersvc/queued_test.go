@@ -21,8 +21,8 @@ import (
 func withFailedCharge(t *testing.T, failure handler.Outcome, test func(*shop)) {
 	fixture.Run(t, shopOptions(), func(t *testing.T, f *fixture.Fixture) {
 		s := &shop{Fixture: f, t: t, source: plainQueue, chargeFailure: &failure}
-		for range 2 {
-			s.send("first", `{"id":7}`)
+		for _, messageID := range []string{"first", "duplicate"} {
+			s.send(messageID, `{"id":7}`)
 			s.work()
 		}
 		s.open.Store(true)
@@ -138,13 +138,15 @@ func (s *shop) discardNewest() (recorded bool, warnings string) {
 
 func TestQueuedRun_DiscardIsRecordedOnlyIfTheTaskCannotRun(t *testing.T) {
 	for actions, runs := range map[string]bool{
-		"replay":                           true,
-		"replay return":                    false,
-		"replay return replay return":      false,
-		"replay replay return":             true,
-		"repair repair return":             true,
-		"replay replay return wait":        true,
-		"replay replay return return wait": false,
+		"replay":                              true,
+		"replay replay return return discard": false,
+		"repair repair return return discard": false,
+		"replay return":                       false,
+		"replay return replay return":         false,
+		"replay replay return":                true,
+		"repair repair return":                true,
+		"replay replay return wait":           true,
+		"replay replay return return wait":    false,
 	} {
 		withFailedCharge(t, rejectedCharge, func(s *shop) {
 			for action := range strings.FieldsSeq(actions) {
@@ -155,6 +157,8 @@ func TestQueuedRun_DiscardIsRecordedOnlyIfTheTaskCannotRun(t *testing.T) {
 					s.replayNewest(repairedOrder)
 				case "return":
 					s.deadLetterNext()
+				case "discard":
+					s.discardNewest()
 				case "wait":
 					time.Sleep(time.Hour)
 				}
@@ -179,5 +183,31 @@ func TestQueuedRun_RunsAlthoughItCannotBeRecorded(t *testing.T) {
 		}
 		s.work()
 		s.expect(0, "gauge [] keys [] charged 1 shipped 1")
+	})
+}
+
+func TestQueuedRun_DiscardByClaimRemovesTheReturnedReplayOfADuplicate(t *testing.T) {
+	withFailedCharge(t, rejectedCharge, func(s *shop) {
+		id := s.newestDeadLetter().ClaimID
+		s.replayNewest(deadletter.ReplayOptions{})
+		s.deadLetterNext()
+		op := s.operator()
+		op.Warn = func(text string) { t.Errorf("warning: %s", text) }
+		done, err := op.Discard(s.Context(), standalone.Action{Selection: standalone.Selection{IDs: []string{id}}})
+		s.Must(err)
+		if stored, err := op.Claim(s.Context(), "", "7"); err != nil || done.Done != 2 || !stored.Claim.Discarded() {
+			t.Errorf("discarded %d, and the claim has %+v, %v", done.Done, stored.Claim.Waiting, err)
+		}
+	})
+}
+
+func TestQueuedRun_SurvivesADiscardThatReadTheClaimEarlier(t *testing.T) {
+	withFailedCharge(t, rejectedCharge, func(s *shop) {
+		earlier := s.newestDeadLetter().Claim
+		s.replayNewest(deadletter.ReplayOptions{})
+		s.Must(s.operator().RecordDiscard(s.Context(), earlier))
+		if !s.newestDeadLetter().RunQueued() {
+			t.Error("the discard has erased the record of the replay")
+		}
 	})
 }
