@@ -71,6 +71,9 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 				// message's verdict, but such a replay would not run most of these tasks either.
 				shown.Detail = r.Why
 			}
+			if request.Action == "discard" && shown.Detail == "" && r.MayRunAnyway() {
+				shown.Detail = "the task may still run, because a discard does not stop a queued replay or repair"
+			}
 			report(shown, p.Total)
 		},
 	}

@@ -3,6 +3,7 @@ package deadletter
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -51,6 +52,12 @@ func (m Message) GoneRequests() []string {
 	}
 	_, id := m.ReplayIDs()
 	return []string{id}
+}
+
+// MayRunAnyway reports whether another replay may start the task, even if m is discarded.
+func (m Message) MayRunAnyway() bool {
+	queued := m.Claim.QueuedRun()
+	return queued != nil && slices.ContainsFunc(queued.Requests, func(id string) bool { return !slices.Contains(m.GoneRequests(), id) })
 }
 
 // returnedRepair reports whether m is a repair that was dead-lettered before a worker could check its new payload.

@@ -214,7 +214,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 	}
 	progress, err := b.run(ctx)
 	if len(mayRun) > 0 {
-		o.warn("the task of %s may still run, because a discard does not stop a queued replay or repair: see taskctl find", someOf(slices.Sorted(maps.Values(mayRun))))
+		o.warn("the task of %s may still run, because a discard does not stop a queued replay or repair: "+
+			"do not do its work another way until taskctl find shows it as discarded, which needs a further discard", someOf(slices.Sorted(maps.Values(mayRun))))
 	}
 	return progress, err
 }

@@ -2,6 +2,7 @@ package consolesvc_test
 
 import (
 	"net/http"
+	"net/url"
 	"testing"
 	"time"
 
@@ -28,6 +29,20 @@ func TestConsole_ShowsAnOverdueClaim(t *testing.T) {
 		c.expect(c.request("/dead-letters?source=orders&key=8", nil), "!verdue")
 		c.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "query", Client: "console"}, Do: "answer", Status: http.StatusForbidden})
 		c.expect(c.request("/dead-letters?source=orders", nil), "No dead letters", "Overdue claims may be missing")
+	})
+}
+
+func TestConsole_WarnsThatADiscardStopsNoQueuedReplay(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1}`)
+		expect := func(text string) {
+			c.expect(c.request("/message?source=orders&id=1", nil), text)
+			c.expect(c.request("/dead-letters/discard", url.Values{"source": {"orders"}, "filter": {"{}"}}), text)
+		}
+		expect("!may still run")
+		manager := claim.Manager{Store: c.conns.Cosmos.Claims(), Timeout: time.Minute}
+		c.Must(manager.RecordQueuedRun(c.Context(), standalone.ClaimID("orders", "", "1"), claim.RunRequest{Run: 2, ID: "queued"}))
+		expect("may still run")
 	})
 }
 
