@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"slices"
+	"testing"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -95,10 +96,40 @@ func (s *simulation) replayQueued(task string) bool {
 	s.keepEvents()
 	b, c := stateOf[unsettled](s), s.h.claim(s.claimID(task))
 	expected := s.plan.has(sessions) || c != nil && pod(c.doc.Owner) == "operator"
-	replayed, versions := s.operator.replayed[task], s.claimsOf(task)
-	pending := len(versions) > 0 && replayed.After(versions[len(versions)-1].at) // no worker has started the last replay
+	replayed := s.operator.replayed[task]
+	pending := unstartedSince(s.claimsOf(task), replayed)
 	return slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool {
 		m := b.messages[key]
 		return m.task == task && (expected || pending && !m.sent.Before(replayed))
 	})
+}
+
+// unstartedSince reports whether a claim has kept its status and fence since before a replay was sent. Other writes
+// do not show that a worker has started the replay: the sender of a replay marks the claim as waiting for it.
+func unstartedSince(versions []claimVersion, replayed time.Time) bool {
+	return slices.ContainsFunc(versions, func(v claimVersion) bool {
+		last := versions[len(versions)-1]
+		return v.at.Before(replayed) && v.Status == last.Status && v.Fence == last.Fence
+	})
+}
+
+func TestLetter_OnlyAWorkerStartsAReplay(t *testing.T) {
+	replayed := time.Unix(1000, 0)
+	before, with, after := commit{at: replayed.Add(-second)}, commit{at: replayed}, commit{at: replayed.Add(second)}
+	held, failed := &document{Status: "IN_PROGRESS", Fence: 1}, &document{Status: "FAILED", Fence: 1}
+	heldAgain, failedAgain := &document{Status: "IN_PROGRESS", Fence: 2}, &document{Status: "FAILED", Fence: 2}
+	for name, c := range map[string]struct {
+		versions []claimVersion
+		want     bool
+	}{
+		"no claim":                {nil, false},
+		"no write":                {[]claimVersion{{before, failed}}, true},
+		"marked as waiting":       {[]claimVersion{{before, failed}, {with, failed}}, true},
+		"failed after the replay": {[]claimVersion{{before, held}, {after, failed}}, false},
+		"failed again at once":    {[]claimVersion{{before, failed}, {with, heldAgain}, {with, failedAgain}}, false},
+	} {
+		if got := unstartedSince(c.versions, replayed); got != c.want {
+			t.Errorf("%s: unstartedSince = %t, want %t", name, got, c.want)
+		}
+	}
 }
