@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
+	"oneeffect/internal/service/constraints"
 )
 
 // killerTask is a feature, and the id of its task, which kills every worker that runs it until the faults end.
@@ -34,6 +38,7 @@ func init() {
 		},
 		worker: func(s *simulation, w *workerSetup) {
 			p := &killable{simulation: s, process: s.slots[w.slot], generation: s.slots[w.slot].generation}
+			p.calls.abandonAfter = constraints.Timing{Lock: s.plan.pace().lock}.Derive(nil).SettleTimeout
 			w.register = append(w.register, func(worker *oneeffect.Worker) { worker.Use(p.surround) })
 		},
 		observe: (*simulation).checkNeighbour,
@@ -45,12 +50,27 @@ type killable struct {
 	*simulation
 	process    *running
 	generation int
-	calls      atomic.Int32 // the downstream requests in progress
+	calls      awaitedCalls
+}
+
+// awaitedCalls counts the downstream requests that a worker is waiting for. The worker abandons one whose middleware
+// ignores cancellation. That goroutine runs on, but holds no message or claim, so a crash costs its task nothing.
+type awaitedCalls struct {
+	atomic.Int32
+	abandonAfter time.Duration // from the cancellation
+}
+
+// start counts a request until end is called or the worker abandons it. It also returns the number of other requests.
+func (c *awaitedCalls) start(ctx context.Context) (others int32, end func()) {
+	others = c.Add(1) - 1
+	end = sync.OnceFunc(func() { c.Add(-1) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(c.abandonAfter, end) })
+	return others, end
 }
 
 func (p *killable) surround(ctx context.Context, c oneeffect.Call, next func(context.Context) error) error {
-	others := p.calls.Add(1) - 1
-	defer p.calls.Add(-1)
+	others, end := p.calls.start(ctx)
+	defer end()
 	stored := p.h.claim(c.ID)
 	if stored == nil || stored.doc == nil || stored.doc.task() != killerTask || p.ctx.Err() != nil {
 		return next(ctx)
@@ -97,5 +117,31 @@ func (s *simulation) mayRunAlone(from, until time.Time) bool {
 	}
 	return slices.ContainsFunc(s.h.events, func(e control.Event) bool {
 		return within(e.At) && e.Kind == "delivered" && e.Delivery >= 5 && isWorker(e.Client)
+	})
+}
+
+func TestAlone_CountsACallUntilItIsAbandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := awaitedCalls{abandonAfter: 10 * second}
+		expectOthers := func(when string, want int32) {
+			t.Helper()
+			synctest.Wait()
+			others, end := calls.start(t.Context())
+			end()
+			if others != want {
+				t.Errorf("%s: %d other calls, want %d", when, others, want)
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		_, end := calls.start(ctx)
+		time.Sleep(time.Hour)
+		expectOthers("running", 1)
+		cancel()
+		time.Sleep(calls.abandonAfter - time.Nanosecond)
+		expectOthers("cancelled", 1)
+		time.Sleep(time.Nanosecond)
+		expectOthers("abandoned", 0)
+		end()
+		expectOthers("returned late", 0)
 	})
 }
