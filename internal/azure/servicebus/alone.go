@@ -102,7 +102,12 @@ func (r *receiveLoop) canGiveBack(d *lockedMessage) bool {
 	if !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(r.IdleTimeout)) {
 		return false
 	}
-	return d.session != nil || d.link.successor.Load() == nil && d.link.generation() == d.linkFailures
+	if d.session != nil {
+		return true
+	}
+	// The link's generation misses a closure between two receive calls.
+	closed := d.socket.Closed() || r.Client.stranded.linkClosed(r.entity, d.sdk)
+	return !closed && d.link.successor.Load() == nil && d.link.generation() == d.linkFailures
 }
 
 // giveBack returns the action that releases a message, or its session, without raising the delivery count.

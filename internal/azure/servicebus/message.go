@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/azure/servicebus/amqpfilter"
+	"oneeffect/internal/azure/servicebus/safesdk"
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
@@ -29,7 +30,8 @@ type lockedMessage struct {
 	// message, but would still report success.
 	sentOnLink bool
 
-	session *session // nil outside a session
+	socket  safesdk.Socket // on which the message arrived; unused in a session
+	session *session       // nil outside a session
 }
 
 // lockedOnLink wraps a message that arrived on the current link; received is its local time of arrival.
@@ -38,7 +40,7 @@ type lockedMessage struct {
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)
-	d.link, d.linkFailures = r.link, r.link.generation()
+	d.link, d.linkFailures, d.socket = r.link, r.link.generation(), r.link.sdk.Socket()
 	if m.LockedUntil != nil {
 		if m.EnqueuedTime != nil {
 			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)

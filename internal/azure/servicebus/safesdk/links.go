@@ -223,6 +223,23 @@ func (r *Receiver) Discard(ctx context.Context) { r.messages.discard(ctx) }
 // IsLeftBehind reports whether the receiving link is still on a connection that a newer one has replaced.
 func (r *Receiver) IsLeftBehind() bool { return r.messages.isLeftBehind() }
 
+// Socket identifies a socket to Service Bus. The zero value counts as closed.
+type Socket struct{ watched *watchedSocket }
+
+// Closed reports whether the socket has closed, and with it all of its links.
+func (s Socket) Closed() bool { return s.watched == nil || s.watched.closed.Load() }
+
+// Socket returns the receiving link's current socket. The SDK can move the link to a new one during any call, without
+// an error.
+func (r *Receiver) Socket() Socket {
+	r.messages.mu.Lock()
+	defer r.messages.mu.Unlock()
+	if r.messages.current == nil {
+		return Socket{}
+	}
+	return Socket{r.messages.current.conn.socket.Load()}
+}
+
 // Replacements returns how many stuck connections the receiver's client has replaced.
 func (r *Receiver) Replacements() int64 { return r.messages.client.replacements.Load() }
 
