@@ -134,7 +134,7 @@ func hasOperation(c claim.Claim) bool { return c.Pending.Accepted != nil && c.Ch
 // CancelError reports that a task cannot be cancelled, and that repeating the request would not help.
 type CancelError struct {
 	Err      error
-	ClaimIDs []string // unfinished claims that have the task's key, but perhaps not its message type
+	ClaimIDs []string // claims that have the task's key, but perhaps not its message type
 }
 
 func (e CancelError) Error() string { return e.Err.Error() }
@@ -243,7 +243,7 @@ func (l *locator) cancel(ctx context.Context, r CancelRequest) (none Cancellatio
 	return l.stop(ctx, r, tasks, &early.Claim)
 }
 
-// tasksToCancel returns the started tasks of the address. If there is none, but an unfinished claim with the key may
+// tasksToCancel returns the started tasks of the address. If there is none, but another claim with the key may
 // be the task, it returns an error. A signal could wait for a worker to identify that claim, but a cancel cannot.
 func (l *locator) tasksToCancel(ctx context.Context) (tasks []claim.Claim, _ error) {
 	if err := l.survey(ctx); err != nil {
@@ -272,15 +272,20 @@ func (l *locator) tasksToCancel(ctx context.Context) (tasks []claim.Claim, _ err
 		return tasks, nil
 	}
 	doubtful = slices.Compact(slices.Sorted(slices.Values(doubtful)))
-	e := cannotCancel(l.taskName(), fmt.Errorf("no claim has the message type %q, but the unfinished claim %s has this key, and may be the task", l.messageType, someOf(doubtful)))
+	e := cannotCancel(l.taskName(), fmt.Errorf("no claim has the message type %q, but the claim %s has this key, and may be the task", l.messageType, someOf(doubtful)))
 	e.ClaimIDs = doubtful
 	return nil, e
 }
 
-// typeUnknown reports whether f is a task that can still run, and that nothing proves to be of another message type.
+// typeUnknown reports whether f is a task that a cancel must not overlook, and that nothing proves to be of another
+// message type.
 func (l *locator) typeUnknown(ctx context.Context, f Found) (bool, error) {
 	switch c := &f.Claim.Claim; {
-	case c.AwaitsMessage(), c.Status == claim.StatusCompleted, c.Status == claim.StatusCancelled:
+	case c.AwaitsMessage(), c.Status == claim.StatusCancelled:
+		return false, nil
+	case l.lacksTypeFrom() && !c.HasTypeFrom():
+		return true, nil
+	case c.Status == claim.StatusCompleted:
 		return false, nil
 	case l.setup.TypeFrom == "":
 		return f.Type == "", nil // the caller may have passed the handler's name
@@ -292,6 +297,13 @@ func (l *locator) typeUnknown(ctx context.Context, f Found) (bool, error) {
 		return true, nil
 	}
 	return false, err
+}
+
+// lacksTypeFrom reports whether the worker that was seen last has -type-from, and l.setup does not. l.setup may then
+// be that of a killed worker, which counts as live until its registration is overdue.
+func (l *locator) lacksTypeFrom() bool {
+	all := l.Fleet.Of(l.Source.Entity())
+	return l.setup.TypeFrom == "" && len(all) > 0 && all[0].Consumer == l.ConsumerName() && all[0].TypeFrom != ""
 }
 
 // stop cancels the claims of one task. unstarted, if set, is a claim without a message, which may not be stored yet.

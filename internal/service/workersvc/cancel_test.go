@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -165,4 +166,41 @@ func TestCancel_RequiresATypeIfTheSourceHasSeveral(t *testing.T) {
 			t.Errorf("with the empty type: got %+v, %v", done, err)
 		}
 	})
+}
+
+// A killed worker's settings may seem current while its successor with -type-from is stopped. A cancel by the new
+// message type must not then report that the task never ran.
+func TestCancel_RejectsANewTypeUnderOutdatedSettings(t *testing.T) {
+	for _, status := range []claim.Status{claim.StatusFailed, claim.StatusCompleted} {
+		withRejectedOrder(t, plainQueue, func(s *shop) {
+			db, op := s.OpenCosmos("taskctl"), s.operator()
+			stored, err := db.Claims().Record(decoder.ClaimID("orders", "", "7")).Read(s.Context())
+			s.Must(err)
+			task := stored.Claim
+			task.ID, task.Origin = decoder.ClaimID("orders", "order", "8"), &claim.Origin{Consumer: "orders", Type: "order", Key: "8"}
+			if task.Status = status; status == claim.StatusCompleted {
+				task.Failure, task.Result = nil, &claim.Result{Ref: "shipped"}
+			}
+			_, err = db.Claims().Record(task.ID).Create(s.Context(), task)
+			s.Must(err)
+			s.Must(db.Finder().AddScopes(s.Context(), []registry.Scope{{Consumer: "orders", Type: "order"}}))
+			op.Records = db.Finder()
+			op.Fleet, err = db.Fleet(s.Context())
+			s.Must(err)
+			outdated := op.Fleet.Registrations[0].Setup
+			cancel := func() (operator.Cancellation, error) {
+				return op.CancelKey(s.Context(), outdated, operator.Address{Key: "8", MessageType: "placed"}, operator.CancelRequest{Early: true})
+			}
+
+			op.Fleet.Registrations[0].TypeFrom = ".body.kind"
+			_, err = cancel()
+			if rejected, _ := errors.AsType[operator.CancelError](err); !slices.Equal(rejected.ClaimIDs, []string{task.ID}) {
+				t.Errorf("%s: got %v, want a rejection that names the claim", status, err)
+			}
+			op.Fleet.Registrations[0].TypeFrom = ""
+			if done, err := cancel(); err != nil || !done.Claim.CancelledEarly() {
+				t.Errorf("%s: without the flag, another type is another task: got %+v, %v", status, done, err)
+			}
+		})
+	}
 }
