@@ -19,7 +19,8 @@ const (
 )
 
 // endlessWait is a timeout that no simulation reaches, so such a wait ends only if its signal wakes the workflow.
-const endlessWait = 100 * 24 * time.Hour
+// Together with the longest sleep (see longSleep), it must stay within a workflow's limit of 366 days.
+const endlessWait = 60 * 24 * time.Hour
 
 // signalPlan is one signal. Value is also its Idempotency-Key.
 type signalPlan struct {
