@@ -153,6 +153,12 @@ func (s *simulation) discardClaim(st step) {
 	}
 }
 
+// failureDiscarded reports whether a task's claim has failed and records a discard.
+func (s *simulation) failureDiscarded(task string) bool {
+	c := s.h.claim(s.claimID(task))
+	return c != nil && c.doc != nil && c.doc.Status == "FAILED" && c.doc.Waiting.Reason == "discarded"
+}
+
 // checkStillWaiting checks that a discarded workflow that waits for a signal is still listed as waiting.
 func (s *simulation) checkStillWaiting(ctx context.Context, d *document) {
 	wait := d.Workflow.Wait

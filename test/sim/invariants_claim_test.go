@@ -294,6 +294,10 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 			i.violate("E7", "claim %s of unknown outcome is re-opened without an assertion", id)
 		}
 	case old.Status == "FAILED" && next.Status == "FAILED" && next.Run <= old.Run:
-		i.violate("C2", "claim %s fails twice in run %d", id, next.Run)
+		// When a discarded child gets a new dead letter, one write ends the record of the discard and keeps the failure.
+		endsDiscard := old.Parent != nil && old.Waiting.Reason == "discarded" && next.Waiting.Reason == ""
+		if !endsDiscard || next.Run != old.Run || *next.Failure != *old.Failure || next.CallStarted != old.CallStarted {
+			i.violate("C2", "claim %s fails twice in run %d", id, next.Run)
+		}
 	}
 }

@@ -51,12 +51,22 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 	}
 	overdue := s.overdue()
 	for _, t := range s.tasks() {
-		if slices.Contains(overdue, s.claimID(t.ID)) && !s.isClosed(t.ID) {
+		if !s.isClosed(t.ID) && (slices.Contains(overdue, s.claimID(t.ID)) || s.lostAfterDiscard(t.ID)) {
 			s.operator.did(resendsOverdue, t.ID, s.resend(t.ID))
 			sent = true
 		}
 	}
 	return sent
+}
+
+// lostAfterDiscard reports whether a failed task that the operator has discarded has no dead letter. Such a task is never
+// listed as overdue, so an operator who still wants it must notice that its resend was lost.
+func (s *simulation) lostAfterDiscard(task string) bool {
+	if !s.failureDiscarded(task) {
+		return false
+	}
+	letters, ok := s.console.deadLetters(task)
+	return ok && len(letters) == 0
 }
 
 // overdue returns the ids of the claims that "taskctl standalone list" shows as overdue.

@@ -96,7 +96,9 @@ func (s *simulation) checkLetter(r taskReport) bool {
 		// On an existing queue, a worker that lacks the handler dead-letters a replay without starting its run. That
 		// dead letter then has a later run than the claim.
 		replayed := s.plan.has(existingQueue) && l.run > r.run && l.reason == message.UnknownTaskType
-		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run || replayed
+		// A resend replaces a discarded dead letter only if a worker receives it before it expires.
+		expired := l.reason == "TTLExpiredException" && s.failureDiscarded(r.id)
+		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run || replayed || expired
 	})
 	if current || !s.messageDeleted(r.id) && !s.replayQueued(r.id) {
 		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
