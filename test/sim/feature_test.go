@@ -113,10 +113,20 @@ func stream(seed uint64, purpose string) *rand.Rand {
 // few features allows the strictest checks, and one with many lets rare features occur together.
 var densities = []float64{0.3, 0.6, 1, 1, 1.5}
 
+// reservedSeeds maps a seed's remainder modulo reservedPeriod to its only optional features. Their checks, checkKept and
+// checkPaused, apply only without other faults, which a thousand random choices may never produce.
+var reservedSeeds = map[uint64][]string{248: {fleet, noRetryQueue}, 249: {longPause}}
+
+const reservedPeriod = 250
+
 // featuresOf returns the names of the features that a seed enables. At least one of them declares task types.
 func featuresOf(seed uint64) (names []string) {
 	random := stream(seed, "density")
 	density, forced := densities[random.IntN(len(densities))], withRequirements(commaSeparated(*with)...)
+	only, reserved := reservedSeeds[seed%reservedPeriod]
+	if reserved = reserved && *with+*without == "" && !*healthy; reserved {
+		forced = withRequirements(only...)
+	}
 	var on func(name string) bool
 	on = func(name string) bool {
 		f := featureNamed(name)
@@ -132,7 +142,7 @@ func featuresOf(seed uint64) (names []string) {
 		case slices.ContainsFunc(f.requires, func(other string) bool { return !on(other) }), slices.ContainsFunc(f.excludes, on):
 			return false
 		}
-		return f.chance == 0 || slices.Contains(forced, name) || stream(seed, "has "+name).Float64() < chance
+		return f.chance == 0 || slices.Contains(forced, name) || !reserved && stream(seed, "has "+name).Float64() < chance
 	}
 	if forms := []string{goLists, yamlLists, workflows}; !slices.ContainsFunc(forms, on) {
 		forced = append(forced, forms[random.IntN(len(forms))])
