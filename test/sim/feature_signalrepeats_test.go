@@ -25,7 +25,7 @@ func init() {
 		start: func(s *simulation) { stateOf[signalRepeater](s).done = map[int]string{} },
 		round: func(s *simulation) bool {
 			for n, sent := range stateOf[signalSender](s).all() {
-				if !sent.accepted.IsZero() && !sent.superseded && !s.isClosed(sent.Task) {
+				if !sent.accepted.IsZero() && !sent.superseded && !s.isClosed(sent.Task) && !s.cancelledUnderNewType(sent) {
 					s.repeatSignal(n, sent)
 				}
 			}

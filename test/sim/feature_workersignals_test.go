@@ -115,6 +115,23 @@ func (s *simulation) lacksPresentType(sent sentSignal) bool {
 	return last.Status != "IN_PROGRESS" && !ranSince && (strings.HasPrefix(last.Origin.Type, "urn:message:") || s.plan.claimsLag())
 }
 
+// cancelledUnderNewType reports whether an early signal was sent before -type-from was set, and its task was then
+// cancelled under its new type before it started. The signal stays in the placeholder of the old type, so the
+// cancelled claim neither recognises a repeat of it nor warns about it.
+func (s *simulation) cancelledUnderNewType(sent sentSignal) bool {
+	if adopted := stateOf[typeFrom](s).since.Load(); adopted == nil || sent.first.After(*adopted) {
+		return false
+	}
+	messageType, key := s.addressOf(sent.Task)
+	present := s.h.claim(decoder.ClaimID(message.Tasks, messageType, key))
+	former := s.h.claim(decoder.ClaimID(message.Tasks, s.plan.typeOfSubject(s.plan.Tasks[sent.Task]), key))
+	if present == nil || present.doc == nil || former == nil || former.doc == nil {
+		return false
+	}
+	return present.doc.Status == "CANCELLED" && present.doc.Fingerprint == "" &&
+		former.doc.awaitsMessage() && claimVersion{document: former.doc}.copiesOf(sent) > 0
+}
+
 // signaller returns the worker on which to call Signal: worker-1 or, if idle is set, a worker with the same settings
 // whose Run is never called. It returns nil while worker-1 is down or paused.
 func (s *simulation) signaller(idle bool) *oneeffect.Worker {

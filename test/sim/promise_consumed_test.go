@@ -33,7 +33,7 @@ func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
 	waiting = slices.DeleteFunc(waiting, func(sent sentSignal) bool {
 		// A signal from before a repair is withheld from the workflow, and Continue then removes it.
 		removed := sent.superseded && len(versions) > 0 && versions[len(versions)-1].earlier != nil
-		return removed || s.receivedEarlier(versions, sent)
+		return removed || s.receivedEarlier(versions, sent) || s.cancelledUnderNewType(sent)
 	})
 	for n, e := range r.journal {
 		// If e is a wait, it must not have skipped a matching signal that was accepted before this time.
