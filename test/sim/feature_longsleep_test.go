@@ -15,7 +15,8 @@ func init() {
 	register(feature{
 		name: longSleep, chance: 0.15, requires: []string{workflows}, stage: stagePrograms,
 		generate: func(c *choice) {
-			night := c.time(2*24*time.Hour, 70*24*time.Hour)
+			// A sleep must still count as dormant after a long pause, which takes up to 60 hours.
+			night := max(c.time(2*24*time.Hour, 70*24*time.Hour), 4*24*time.Hour)
 			if c.plan.has(largeValues) {
 				night = 300 * 24 * time.Hour
 			}
