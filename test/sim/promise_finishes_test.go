@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/operate/deadletter"
+	"oneeffect/internal/operate/operator"
 )
 
 // checkFinishes names the check that every task finishes once the faults stop. A task whose only message was lost
@@ -49,6 +51,7 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 			sent = true
 		}
 	}
+	s.discardReplaced()
 	overdue := s.overdue()
 	for _, t := range s.tasks() {
 		if !s.isClosed(t.ID) && (slices.Contains(overdue, s.claimID(t.ID)) || s.lostAfterDiscard(t.ID)) {
@@ -57,6 +60,28 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 		}
 	}
 	return sent
+}
+
+// discardReplaced discards the dead letters whose payload a repair has replaced, if their task has no better one. They
+// cannot be replayed, but keep the task off the overdue list.
+func (s *simulation) discardReplaced() {
+	if !slices.ContainsFunc(s.executions(), s.onlyInertAfterRepair) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	op := s.taskOperator()
+	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next search tries again
+	for _, l := range letters {
+		if l.Verdict == deadletter.Inert && (deadLetter{Message: l}).remoteness() == 2 && s.onlyInertAfterRepair(l.CorrelationID) {
+			_, _ = op.Discard(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}})
+		}
+	}
+}
+
+func (s *simulation) onlyInertAfterRepair(task string) bool {
+	r := s.report(task)
+	return r.verdict == "inert" && r.repairs > 0 && !s.ended(r)
 }
 
 // lostAfterDiscard reports whether a failed task that the operator has discarded has no dead letter. Such a task is never

@@ -170,8 +170,9 @@ func (m Message) CanStillRun() bool {
 
 // CarriesTask reports whether discarding the message leaves an unfinished or failed task without one. That is so if no
 // worker holds the claim, no retry is scheduled, and no later run is queued or has a dead letter of its own.
+// A message whose payload a repair has replaced cannot continue the task.
 func (m Message) CarriesTask() bool {
-	if m.RunQueued() || m.Returned() {
+	if m.RunQueued() || m.Returned() || m.replaced() {
 		return m.Returned()
 	}
 	if m.failed() && m.abandoned == nil && max(m.Run, m.FailedRun().Run) < m.Claim.Run {

@@ -494,3 +494,25 @@ func TestOverdue_NoDeadLetterIsLostInAPartitionedQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestOverdue_DiscardOfAReplacedPayloadHidesNoLoss(t *testing.T) {
+	withRejectedOrder(t, plainQueue, func(s *shop) {
+		// A repair has started run 2, whose worker and message are gone. The dead letter of run 1 remains.
+		record := s.OpenCosmos("worker").Claims().Record(decoder.ClaimID("orders", "", "7"))
+		stored, err := record.Read(s.Context())
+		s.Must(err)
+		c := stored.Claim
+		c.Repairs = []claim.Repair{{Run: 2, Fingerprint: c.Fingerprint, Digits: c.Digits}}
+		c.Status, c.Failure, c.Run, c.Fingerprint = claim.StatusInProgress, nil, 2, "sha256:repaired"
+		_, err = record.Replace(s.Context(), c, stored.ETag)
+		s.Must(err)
+		time.Sleep(time.Hour)
+
+		letters, _, err := s.operator().Page(s.Context(), deadletter.Filter{}, "", 10)
+		s.Must(err)
+		s.discard(letters[0].ID)
+		if overdue, err := s.operator().Overdue(s.Context()); err != nil || len(overdue) != 1 {
+			t.Errorf("got %d overdue tasks, %v; want 1", len(overdue), err)
+		}
+	})
+}
