@@ -65,7 +65,7 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 // discardReplaced discards the dead letters whose payload a repair has replaced, if their task has no better one. They
 // cannot be replayed, but keep the task off the overdue list.
 func (s *simulation) discardReplaced() {
-	if !slices.ContainsFunc(s.executions(), s.onlyInertAfterRepair) {
+	if !slices.ContainsFunc(s.executions(), s.strandedAfterRepair) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
@@ -73,15 +73,17 @@ func (s *simulation) discardReplaced() {
 	op := s.taskOperator()
 	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next search tries again
 	for _, l := range letters {
-		if l.Verdict == deadletter.Inert && (deadLetter{Message: l}).remoteness() == 2 && s.onlyInertAfterRepair(l.CorrelationID) {
+		if l.Verdict == deadletter.Inert && (deadLetter{Message: l}).remoteness() == 2 && s.strandedAfterRepair(l.CorrelationID) {
 			_, _ = op.Discard(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}})
 		}
 	}
 }
 
-func (s *simulation) onlyInertAfterRepair(task string) bool {
+// strandedAfterRepair reports whether even the best dead letter of a repaired task cannot continue it.
+func (s *simulation) strandedAfterRepair(task string) bool {
 	r := s.report(task)
-	return r.verdict == "inert" && r.repairs > 0 && !s.ended(r)
+	verdict := deadletter.Verdict(r.verdict)
+	return (verdict == deadletter.Inert || verdict == deadletter.PayloadConflict) && r.repairs > 0 && !s.ended(r)
 }
 
 // lostAfterDiscard reports whether a failed task that the operator has discarded has no dead letter. Such a task is never
