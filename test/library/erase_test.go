@@ -367,7 +367,8 @@ func TestErase_ReachesFormerClaims(t *testing.T) {
 	}
 }
 
-// A dead letter records the type that had no handler. It belongs to the task of the type that it has now.
+// A dead letter records the type that had no handler, and after a redelivery also that type's claim id. It belongs to
+// the task of the type that it has now.
 func TestErase_RemovesADeadLetterFromBeforeTypeFrom(t *testing.T) {
 	withHotel(t, hotelQueue, func(h *hotel) {
 		book := func(guest string) {
@@ -377,12 +378,20 @@ func TestErase_RemovesADeadLetterFromBeforeTypeFrom(t *testing.T) {
 		book(ada)
 		book(grace)
 		h.stop()
+		book(ada)
+		receiver, err := h.bus.NewReceiverForQueue(hotelQueue, nil)
+		h.Must(err)
+		locked, err := receiver.ReceiveMessages(h.Context(), 1, nil)
+		h.Must(err)
+		h.Must(receiver.AbandonMessage(h.Context(), locked[0], nil))
+		h.start()
+		h.stop()
 		h.cfg.TypeFrom = `"stay"`
 		h.start()
 		book(ada)
 		h.end(ada, "completes")
-		if len(h.copies(ada)) == 0 {
-			h.t.Fatal("the first message is not a dead letter")
+		if len(h.copies(ada)) < 2 {
+			h.t.Fatal("the first two messages are not dead letters")
 		}
 		h.Must(h.erase(ada))
 		if gone, spared := h.copies(ada), h.copies(grace); len(gone) != 0 || len(spared) != 1 {

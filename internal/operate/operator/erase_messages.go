@@ -110,11 +110,11 @@ func (own *ownership) owns(ctx context.Context, d delivery.Dead) (bool, error) {
 	}
 	replayed, _ := d.ReplayIDs()
 	named := cmp.Or(d.Text(delivery.PropertyClaim), replayed)
-	if key := d.Text(delivery.PropertyKey); named == "" && key != "" && d.Reason == message.UnknownTaskType {
-		named = decoder.ClaimID(own.consumer, d.Text(delivery.PropertyType), key)
-		// The type is the one from the time of the failure. A later -type-from may have given the message another.
+	if key := d.Text(delivery.PropertyKey); key != "" && d.Reason == message.UnknownTaskType {
+		named = cmp.Or(named, decoder.ClaimID(own.consumer, d.Text(delivery.PropertyType), key))
+		// That id is from the time of the failure. A later -type-from may have given the message another.
 		if t, keyKnown := own.decode(ctx, d); own.byID[named] == nil && keyKnown && own.byID[t.ExecutionID] != nil {
-			return own.isUnneeded(ctx, t)
+			return own.isUnneeded(ctx, named, former.Of(t))
 		}
 		for id, c := range own.byID {
 			if own.byID[named] == nil && id == decoder.ClaimID(own.consumer, c.Origin.Type, key) {
@@ -128,7 +128,7 @@ func (own *ownership) owns(ctx context.Context, d delivery.Dead) (bool, error) {
 	t, keyKnown := own.decode(ctx, d)
 	_, adopted, _ := former.Of(t).Find(ctx, func(_ context.Context, id string) (*claim.Claim, error) { return own.byID[id], nil })
 	if keyKnown && (own.byID[t.ExecutionID] != nil || adopted != nil) {
-		return own.isUnneeded(ctx, t)
+		return own.isUnneeded(ctx, t.ExecutionID, former.Of(t))
 	}
 	samePayload, sameID := own.compare(d, t.Origin)
 	if sameID && !keyKnown {
@@ -168,8 +168,8 @@ func (own *ownership) decode(ctx context.Context, d delivery.Dead) (_ worker.Tas
 	return worker.Task{}, false
 }
 
-// isUnneeded reports whether no other claim of a message can still run, under its present id or a former one.
-func (own *ownership) isUnneeded(ctx context.Context, t worker.Task) (bool, error) {
+// isUnneeded reports whether no other claim of a message can still run, under the given id or a former one.
+func (own *ownership) isUnneeded(ctx context.Context, claimID string, formers former.Claims) (bool, error) {
 	runnable := func(ctx context.Context, id string) (*claim.Claim, error) {
 		if own.byID[id] != nil {
 			return nil, nil
@@ -180,9 +180,9 @@ func (own *ownership) isUnneeded(ctx context.Context, t worker.Task) (bool, erro
 		}
 		return c, nil
 	}
-	other, err := runnable(ctx, t.ExecutionID)
+	other, err := runnable(ctx, claimID)
 	if other == nil && err == nil {
-		_, other, err = former.Of(t).Find(ctx, runnable)
+		_, other, err = formers.Find(ctx, runnable)
 	}
 	return other == nil && err == nil, err
 }
