@@ -41,6 +41,10 @@ func (s *simulation) eraseAndCheck(task string, before *document, requests int) 
 	_ = s.erase(task) // the repeat must finish it
 	s.Disarm(rule)
 	err := s.erase(task)
+	if err != nil && s.plan.has("credits") { // throttling can leave dead letters locked, and the error advises a repeat
+		time.Sleep(lastingThrottle)
+		err = s.erase(task)
+	}
 	s.expect(checkErased, err == nil, "erase %s: %v", task, err)
 
 	parent, _, _ := strings.Cut(task, ":")
