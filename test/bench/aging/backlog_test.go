@@ -31,20 +31,31 @@ func backlogPart(name string, m measurement) measurement {
 // measureDetach detaches a link just before many workflows go to sleep, and queues a task behind them. It measures the time
 // from then until the task has run and every workflow has its timer.
 func measureDetach(t *testing.T, table *measure.Table, scale int) {
-	n := 1300 * scale
+	for range 20 {
+		if tryDetach(t, table, 1300*scale) {
+			return
+		}
+	}
+	t.Error("no detach interrupted the scheduling of timers")
+}
+
+// tryDetach measures only if the detach fails a completion at once. That depends on a race in the SDK, and in the other
+// case the scheduling of timers is not interrupted.
+func tryDetach(t *testing.T, table *measure.Table, n int) (interrupted bool) {
 	withBacklogSite(t, func(s *backlogSite) {
 		s.startWorker("worker")
 		s.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "complete"}, Do: "detach", Condition: "amqp:link:detach-forced", Times: 1})
 		s.send("daily", 1)
 		s.pass(time.Second)
+		if interrupted = s.Log.Count("retrying in place") > 0; !interrupted {
+			return
+		}
 		s.send("daily", n)
 		s.send("task", 1)
 		took := s.until(func() bool { return s.effects.Load() == 1 && s.total.scheduled > n })
-		if s.Log.Count("retrying in place") == 0 {
-			t.Error("the detach did not interrupt the scheduling of timers")
-		}
 		table.Row(fmt.Sprintf("%d workflows go to sleep after a detach: delay", n), "s", measure.AtMost(60), "").Add(took.Seconds())
 	})
+	return interrupted
 }
 
 // measureOutage measures the second hour of an outage, from which on every hour costs the same, and the recovery.
