@@ -2,6 +2,7 @@ package library_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect"
+	"oneeffect/client"
 )
 
 // crowdSweep is how long one sweep of the messages of hotel.crowd takes.
@@ -129,7 +131,11 @@ func TestErase_ConcurrentCallsShareASweep(t *testing.T) {
 			start := time.Now()
 			for i := range 10 { // one task is erased twice
 				all.Go(func() {
-					if err := h.erase(fmt.Sprint(ada, i%9)); err != nil {
+					err := h.erase(fmt.Sprint(ada, i%9))
+					if i%9 == 0 && errors.Is(err, client.ErrUnavailable) { // the other erase has deleted the payload during its read
+						err = h.erase(fmt.Sprint(ada, i%9))
+					}
+					if err != nil {
 						h.t.Error(err)
 					}
 				})
