@@ -399,3 +399,39 @@ func TestErase_RemovesADeadLetterFromBeforeTypeFrom(t *testing.T) {
 		}
 	})
 }
+
+// The same dead letter stays while the task of its recorded type can still run.
+func TestErase_SparesADeadLetterOfAnUnfinishedTask(t *testing.T) {
+	withHotel(t, hotelQueue, func(h *hotel) {
+		book := func() {
+			h.send(&azservicebus.Message{MessageID: new(ada), Body: stayOf(ada)})
+			time.Sleep(5 * time.Second)
+		}
+		deadLetters := func() int {
+			receiver, err := h.bus.NewReceiverForQueue(hotelQueue, &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
+			h.Must(err)
+			page, err := receiver.PeekMessages(h.Context(), 100, nil)
+			h.Must(err)
+			return len(page)
+		}
+		h.stop()
+		h.cfg.TypeFrom = `"visit"`
+		h.start()
+		book()
+		h.stop()
+		visits := oneeffect.NewWorker(h.cfg)
+		oneeffect.HandleWorkflow(visits, "visit", h.book)
+		stop := h.Go(visits.Run)
+		book()
+		stop()
+		h.cfg.TypeFrom = `"stay"`
+		h.start()
+		book()
+		h.end(ada, "completes")
+		before := deadLetters()
+		h.Must(h.erase(ada))
+		if after := deadLetters(); h.calls.Load() != 2 || before != 1 || after != 1 {
+			h.t.Errorf("%d tasks ran, with %d dead letters before the erase and %d after it, want 2, 1 and 1", h.calls.Load(), before, after)
+		}
+	})
+}
