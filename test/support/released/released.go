@@ -12,12 +12,13 @@ import (
 
 // The commits of the releases that later versions stay compatible with.
 const (
-	First  = "c56e1dc"
-	Second = "c3542ac"
-	Third  = "5082a43"
-	Fourth = "666cacf9"
-	Fifth  = "30e376bd"
-	Sixth  = "3946bc4d"
+	First   = "c56e1dc"
+	Second  = "c3542ac"
+	Third   = "5082a43"
+	Fourth  = "666cacf9"
+	Fifth   = "30e376bd"
+	Sixth   = "3946bc4d"
+	Seventh = "29a8ff33"
 )
 
 // commands returns the packages that Build compiles for a release.
