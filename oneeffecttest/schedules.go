@@ -10,7 +10,6 @@ import (
 	"oneeffect/internal/core/cron"
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/core/typestate"
-	"oneeffect/internal/message"
 )
 
 // schedulePrefix and a task type form the id of a schedule's item.
@@ -79,11 +78,13 @@ func (s *System) endOfHold(taskType string, state scheduleState, limit time.Time
 	s.t.Helper()
 	pauses, err := s.conns.Cosmos.Types().Pauses(s.ctx)
 	s.must(err)
-	switch pause := (typestate.States{Pauses: pauses}).Pause(taskType); {
-	case pause.Paused:
+	previous := findClaim(s.claims(), state.last.Claim)
+	wait := schedule.Item{Last: state.last}.Wait(state.next, typestate.States{Pauses: pauses}.Pause(taskType), &previous)
+	switch {
+	case wait.Paused:
 		return limit
-	case inProgress(findClaim(s.claims(), state.last.Claim)):
-		return message.Latest(message.Latest(state.next, state.last.NamedAt), pause.ResumedAt).Add(schedule.MaxOverlapWait)
+	case wait.Running:
+		return wait.Until
 	}
 	return state.next
 }

@@ -28,8 +28,8 @@ var scheduleHistoryMutants = []promiseMutant{
 		original: `return o.Consumer == r.item.Consumer`, replacement: `return o.Consumer == r.Own.Consumer && o.Consumer == r.item.Consumer`,
 	}, "cron-schedule"},
 	{mutant{
-		invariants: only + "SERIAL", description: "a schedule does not wait for its previous task", file: "core/schedule/runner.go",
-		original: `case Ended(previous):`, replacement: `case true:`,
+		invariants: only + "SERIAL", description: "a schedule does not wait for its previous task", file: "core/schedule/wait.go",
+		original: `(!w.Running || !now.Before(w.Until))`, replacement: `true`,
 	}, "cron-schedule"},
 	{mutant{
 		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "operate/operator/start.go",

@@ -28,8 +28,8 @@ var startMutants = []mutant{
 		"../test/library.TestSchedule_AnotherWorkerFinishesAStart",
 	},
 	{
-		"T3", "a time does not wait for the previous task", "core/schedule/runner.go",
-		`case Ended(previous):`, `case Ended(previous), true:`,
+		"T3", "a time does not wait for the previous task", "core/schedule/wait.go",
+		`(!w.Running || !now.Before(w.Until))`, `true`,
 		"../test/library.TestSchedule_CatchesUpOnMissedTimes",
 	},
 	{

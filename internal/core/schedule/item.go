@@ -13,8 +13,6 @@ import (
 const (
 	// MaxLate is how long after its time a task may start. No claim expires sooner, so a repeated start finds its task.
 	MaxLate = message.TaskLifetime
-	// MaxOverlapWait is how long a time waits for the previous task.
-	MaxOverlapWait = 24 * time.Hour
 	// MaxSkips limits Item.Skips.
 	MaxSkips = 10
 

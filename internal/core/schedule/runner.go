@@ -154,13 +154,13 @@ func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
 	if now.Before(next) { // T2
 		return r.untilNext(), nil
 	}
-	since := message.Latest(next, last.NamedAt)
-	if ready, err := r.ready(ctx, since); !ready {
-		return r.pollAfter(since), err
+	ready, err := r.ready(ctx, next)
+	if !ready {
+		return r.pollAfter(message.Latest(next, last.NamedAt)), err
 	}
 	named := r.item.name(r.times, now)
 	r.named = named.Last.Due
-	err := r.write(ctx, named, "they are over 21 days late, or only the latest missed time runs") // T1
+	err = r.write(ctx, named, "they are over 21 days late, or only the latest missed time runs") // T1
 	if overtaken(err) {
 		r.named = time.Time{}
 	}
@@ -170,30 +170,23 @@ func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
 	return r.start(ctx)
 }
 
-// ready reports whether the next time may start, after it has waited since the given time (T3).
-func (r *Runner) ready(ctx context.Context, since time.Time) (bool, error) {
+// ready reports whether a time that has passed may start (T3).
+func (r *Runner) ready(ctx context.Context, due time.Time) (bool, error) {
 	pauses, err := r.Pauses(ctx)
 	pause := typestate.States{Pauses: pauses}.Pause(r.Type)
-	if err != nil || pause.Paused || r.item.Last.Claim == "" {
-		return err == nil && !pause.Paused, err
+	var previous *claim.Claim
+	if err == nil && !pause.Paused && r.item.Last.Claim != "" {
+		previous, err = r.Claims.ReadPrimary(ctx, r.item.Last.Claim)
 	}
-	previous, err := r.Claims.ReadPrimary(ctx, r.item.Last.Claim)
-	switch {
-	case err != nil:
+	wait := r.item.Wait(due, pause, previous)
+	if err != nil || !wait.Over(r.item.Now) {
 		return false, err
-	case Ended(previous):
-		return true, nil
-	case r.item.Now.Sub(message.Latest(since, pause.ResumedAt)) < MaxOverlapWait:
-		return false, nil
 	}
-	r.Log.LogAttrs(ctx, slog.LevelWarn, "the next task of a schedule starts although the previous one has not ended", slog.String("task", previous.ID),
-		slog.String("key", Key(r.Type, r.item.Last.Due)), slog.String("remedy", "check the previous task with taskctl get"))
+	if wait.Running {
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "the next task of a schedule starts although the previous one has not ended", slog.String("task", previous.ID),
+			slog.String("key", Key(r.Type, r.item.Last.Due)), slog.String("remedy", "check the previous task with taskctl get"))
+	}
 	return true, nil
-}
-
-// Ended reports whether the next time need not wait for a task. c is its claim, or nil if that has expired (T3).
-func Ended(c *claim.Claim) bool {
-	return c == nil || c.Status != claim.StatusInProgress || c.Discarded()
 }
 
 // start starts the task of the named time, and records that.

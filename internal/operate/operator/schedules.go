@@ -225,23 +225,26 @@ func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 	isLive := func(consumer string) bool {
 		return slices.ContainsFunc(s.live, func(o schedule.Owner) bool { return o.Consumer == consumer })
 	}
+	var previous *claim.Claim
+	if s.previous != nil {
+		previous = &s.previous.Claim
+	}
+	wait := s.item.Wait(v.FirstMissed, s.pause, previous)
 	switch {
 	case s.format < message.Format7:
 		return &ScheduleWait{ScheduleNeedsUpgrade, "the database's format has no schedules, and the times that pass never run", message.ErrUpgradeRequired.Error()}, false
 	case owner != s.own.Consumer && isLive(owner):
 		return &ScheduleWait{ScheduleElsewhere, fmt.Sprintf("the workers of consumer %q run it", owner), "if both consumers should run it, give their handlers different names"}, false
-	case s.pause.Paused:
+	case wait.Paused:
 		return &ScheduleWait{SchedulePaused, strings.TrimSuffix("its type is paused: "+s.pause.Reason, ": "), "once the reason is gone, run taskctl resume " + s.taskType}, false
 	case !isLive(s.own.Consumer):
 		return &ScheduleWait{ScheduleNoWorker, "no live worker has it", "start a worker, and do not scale to zero: a time starts no replica"}, v.Missed > 0
 	case v.Missed == 0:
 		return nil, false
 	}
-	ready := message.Latest(message.Latest(v.FirstMissed, s.item.Last.NamedAt), s.pause.ResumedAt)
-	if s.previous != nil && schedule.Ended(&s.previous.Claim) {
+	ready := wait.Until
+	if previous != nil && !wait.Running {
 		ready = message.Latest(ready, s.previous.WrittenAt)
-	} else if s.previous != nil {
-		ready = ready.Add(schedule.MaxOverlapWait)
 	}
 	switch {
 	case now.Before(ready):
