@@ -113,7 +113,7 @@ func infoOfTask(stored workersvc.Task) TaskInfo {
 	info := infoOf(&stored.Claim)
 	info.UpdatedAt = stored.UpdatedAt
 	if h := stored.Holder; h != nil {
-		info.Waiting.Description = claim.DescribeKeyWait(h.Claim)
+		info.Waiting.Description = claim.DescribeExclusionWait(h.Claim)
 		if h.Consumer == "" && h.Key != "" {
 			info.Waiting.Holder = Ref{Key: h.Key, MessageType: h.MessageType}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 )
 
 const (
@@ -18,8 +19,8 @@ const (
 
 // awaitsKey reports whether a task has nothing to do until the holder of its exclusive key ends, or its wait does.
 func awaitsKey(c claim.Claim, claims []claim.Claim) bool {
-	return c.KeyWait() != nil && slices.ContainsFunc(claims, func(holder claim.Claim) bool {
-		return holder.Exclusion.Key == c.Exclusion.Key && (holder.BlocksKey() || inProgress(holder) && holder.Exclusion.Wait.Holder == "")
+	return c.ExclusionWait() != nil && slices.ContainsFunc(claims, func(holder claim.Claim) bool {
+		return holder.Exclusion.Key == c.Exclusion.Key && (exclusive.BlocksKey(&holder) || inProgress(holder) && holder.Exclusion.Wait.Holder == "")
 	})
 }
 
@@ -56,5 +57,5 @@ func contended(claims []claim.Claim) bool {
 // been replayed since.
 func failedBehindFailure(c claim.Claim, claims []claim.Claim) bool {
 	holder := findClaim(claims, c.Exclusion.Wait.Holder)
-	return c.Failure != nil && (holder.BlocksKey() || holder.Run > 1)
+	return c.Failure != nil && (exclusive.BlocksKey(&holder) || holder.Run > 1)
 }

@@ -233,7 +233,7 @@ func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, e
 		return false, err
 	}
 	fleet, err := r.fleet()
-	deadline := r.ScheduleOf(current.Execution, fleet, states).DeadlineFor(claim.WaitRetrying, c, current.At)
+	deadline := r.DeadlinesOf(current.Execution, fleet, states).DeadlineFor(claim.WaitRetrying, c, current.At)
 	return current.At.Before(deadline), err
 }
 

@@ -19,14 +19,14 @@ func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	return e
 }
 
-// ScheduleOf returns the time limits that a worker applies to an execution. It takes the handlers' own deadlines
+// DeadlinesOf returns the time limits that a worker applies to an execution. It takes the handlers' own deadlines
 // from fleet, and the pauses of task types from states.
-func (o *Orchestrator) ScheduleOf(e execution.Execution, fleet registry.Fleet, states typestate.States) claim.Schedule {
-	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run), Length: fleet.Deadline(o.Queue, e.Type)}
+func (o *Orchestrator) DeadlinesOf(e execution.Execution, fleet registry.Fleet, states typestate.States) claim.Deadlines {
+	deadlines := claim.Deadlines{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run), Length: fleet.Deadline(o.Queue, e.Type)}
 	if pause := states.Pause(e.Type); e.Status == execution.Running || pause.At.Before(e.EndedAt) && !pause.Paused {
-		schedule.Pause = pause
+		deadlines.Pause = pause
 	}
-	return schedule
+	return deadlines
 }
 
 // extendWorkflow retains an execution for as long as its workflow lasts. It also makes the reconciler skip the

@@ -82,7 +82,7 @@ func blocked() story {
 }
 
 func TestExclusive_WaiterNamesItsHolderAndIsNeverOverdue(t *testing.T) {
-	playing(t, append(blocked(), pass(claim.OverdueAfter+claim.KeyWaitRefresh)), func(o *operator) {
+	playing(t, append(blocked(), pass(claim.OverdueAfter+claim.ExclusionWaitRefresh)), func(o *operator) {
 		for _, out := range []string{
 			o.shows("taskctl get 8", `"7"`, "taskctl get "+orderID), o.shows("taskctl find 8", `"7"`, "taskctl get "+orderID),
 			o.shows("taskctl get 8 --output json", `"holder"`, `"7"`), o.shows("taskctl list --status all", orderID),

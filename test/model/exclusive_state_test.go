@@ -47,7 +47,7 @@ func (x *keySearch) version(c claim.Claim) *claimVersion {
 		c.Waiting, reasons = &claim.Waiting{Reason: w.Reason, Fence: 2}, w.Reason
 	}
 	if w := c.Exclusion.Wait; w.Holder != "" {
-		c.Exclusion.Wait = journal.KeyWait{Holder: w.Holder, At: at(0), Since: at(0), Until: at(1)}
+		c.Exclusion.Wait = journal.ExclusionWait{Holder: w.Holder, At: at(0), Since: at(0), Until: at(1)}
 		if w.Run == c.Run {
 			c.Exclusion.Wait.Run = 1
 		}

@@ -106,7 +106,7 @@ var keyMutants = []keyMutant{
 		}
 	}},
 	{description: "a waiter's attempt counts as a call", scenario: aRepair, want: waiterInDoubt, written: func(c *claim.Claim) {
-		if c.KeyWait() != nil {
+		if c.ExclusionWait() != nil {
 			c.Pending.Unrecorded = 1
 		}
 	}},

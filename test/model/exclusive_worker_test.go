@@ -353,7 +353,7 @@ func (p *keyProcess) decode(context.Context, delivery.Delivery) (worker.Task, er
 func (p *keyProcess) deliver() {
 	claims := &claim.Manager{Store: p, Timeout: time.Second, Policy: keyPolicy}
 	w := &worker.Worker{
-		Decode: p.decode, Claims: claims, Keys: &exclusive.Keys{Store: p, Claims: claims}, Handlers: map[string]*handler.Handler{"change": p.handler()},
+		Decode: p.decode, Claims: claims, ExclusiveKeys: &exclusive.Keys{Store: p, Claims: claims}, Handlers: map[string]*handler.Handler{"change": p.handler()},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	d := delivery.Delivery{Count: 2, LockedAt: at(0), Received: time.Now()}

@@ -67,7 +67,7 @@ type formerWorld struct {
 	formerCase
 	t       *testing.T
 	claims  map[string]claim.Stored
-	entries []claim.KeyEntry
+	entries []claim.BusinessKeyEntry
 	woken   bool
 
 	// consumptions records which task consumes each signal, by signal id. It is nil in the searches that check that a
@@ -130,7 +130,7 @@ func (p *formerProcess) SendStored(context.Context, string, []byte, map[string]s
 	return nil
 }
 
-func (p *formerProcess) KeyEntries(context.Context, string, string) (entries []claim.KeyEntry, err error) {
+func (p *formerProcess) KeyEntries(context.Context, string, string) (entries []claim.BusinessKeyEntry, err error) {
 	if p.indexReads++; p.noSecondRead && p.indexReads > 1 {
 		return nil, nil
 	}
@@ -141,7 +141,7 @@ func (p *formerProcess) KeyEntries(context.Context, string, string) (entries []c
 	return entries, err
 }
 
-func (p *formerProcess) IndexKey(_ context.Context, _, _ string, e claim.KeyEntry, retention time.Duration) error {
+func (p *formerProcess) IndexBusinessKey(_ context.Context, _, _ string, e claim.BusinessKeyEntry, retention time.Duration) error {
 	if onDelivery := retention == claim.EarlyRetention; onDelivery && p.noIndexOnDelivery || !onDelivery && p.noIndexOnWait || slices.Contains(p.entries, e) {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (p *formerProcess) IndexKey(_ context.Context, _, _ string, e claim.KeyEntr
 	})
 }
 
-func (p *formerProcess) RecordConsumption(_ context.Context, task claim.KeyEntry, s journal.Signal) (first claim.Consumption, err error) {
+func (p *formerProcess) RecordConsumption(_ context.Context, task claim.BusinessKeyEntry, s journal.Signal) (first claim.Consumption, err error) {
 	if p.consumptions == nil {
 		return claim.Consumption{ClaimID: task.ClaimID}, nil
 	}
@@ -241,7 +241,7 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 type noRecords struct{ operator.Records }
 
 func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil, nil }
-func (noRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
+func (noRecords) KeyEntries(context.Context, string, string) ([]claim.BusinessKeyEntry, error) {
 	return nil, nil
 }
 func (noRecords) Unfinished(context.Context, string, string) (claim.Candidates, error) {
@@ -279,7 +279,7 @@ func (p *formerProcess) deliverBody(subject, typeFrom string, body []byte) {
 		Decode: consumer.Decode, Claims: &claim.Manager{Store: p, Timeout: time.Minute, Policy: flowPolicy},
 		Handlers:  map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
-		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexKey: p.IndexKey,
+		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexBusinessKey: p.IndexBusinessKey,
 		RecordConsumption: p.RecordConsumption,
 	}
 	d := delivery.Delivery{Metadata: formerMessage.Metadata, Body: body, Count: 2, Message: p, LockedAt: time.Now(), Received: time.Now()}

@@ -100,7 +100,7 @@ func (m *queueModel) acquire(q queueMessage, released bool) queueChange {
 		req := claim.Request{
 			Identity: q.payload.identity(),
 			Replay:   claim.Replay{Run: q.run, Body: q.payload.body(), Resubmitted: q.kind == resubmittedMessage, NewKey: q.kind == repairMessage},
-			Handler:  claim.Handler{Plan: journal.NextStep(queueStep, 0), Key: journal.KeyWindow{Length: time.Hour}},
+			Handler:  claim.Handler{Plan: journal.NextStep(queueStep, 0), KeyWindow: journal.KeyWindow{Length: time.Hour}},
 			Source:   claim.ExistingQueue, NotAfter: later, Resumes: q.kind != plainMessage, Now: func() time.Time { return now },
 		}
 		if q.kind != plainMessage {

@@ -121,11 +121,11 @@ func (m *model) acquire(a acquireInput) acquireResult {
 	}
 	d := m.declared[a.worker]
 	req := claim.Request{
-		Identity: claim.Identity{ID: taskID, Fingerprint: fingerprint},
-		Replay:   claim.Replay{Run: int(a.run), NewKey: a.newKey, Asserted: a.asserted, IfNotFound: a.ifNotFound},
-		Handler:  claim.Handler{Plan: planOf(d), Key: journal.KeyWindow{Length: window}},
-		Schedule: claim.Schedule{Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld)},
-		Source:   claim.TaskQueue, NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
+		Identity:  claim.Identity{ID: taskID, Fingerprint: fingerprint},
+		Replay:    claim.Replay{Run: int(a.run), NewKey: a.newKey, Asserted: a.asserted, IfNotFound: a.ifNotFound},
+		Handler:   claim.Handler{Plan: planOf(d), KeyWindow: journal.KeyWindow{Length: window}},
+		Deadlines: claim.Deadlines{Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld)},
+		Source:    claim.TaskQueue, NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
 	}
 	if req.Resubmitted = a.resubmitted; a.repaired {
 		req.Fingerprint, req.Repair = repairedFingerprint, &claim.Repair{Run: 2}

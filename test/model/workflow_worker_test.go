@@ -161,8 +161,8 @@ func (x *rerun) handle() {
 		Handlers:  map[string]*handler.Handler{"": h},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 
-		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil },
-		IndexKey:     func(context.Context, string, string, claim.KeyEntry, time.Duration) error { return nil },
+		StoreMessage:     func(context.Context, string, []byte, time.Duration) error { return nil },
+		IndexBusinessKey: func(context.Context, string, string, claim.BusinessKeyEntry, time.Duration) error { return nil },
 	}
 	d := delivery.Delivery{Count: 1, Message: x, LockedAt: at(x.root.hour), Received: time.Now()}
 	if d.OriginalID = msg.id(); !msg.again {

@@ -65,7 +65,7 @@ var authorityMutants = []mutant{
 	},
 	{
 		"C27", "a resend is dropped, although the wake-up may be lost", "core/claim/wakeup.go",
-		`return r.Schedule.QueuedAt.Before(c.Carrier.Since)`, `return true`,
+		`return r.Deadlines.QueuedAt.Before(c.Carrier.Since)`, `return true`,
 		"core/claim.TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced",
 	},
 	{

@@ -121,7 +121,7 @@ var exclusiveMutants = []mutant{
 	{
 		"X6", "the end of a wait does not record that a call may follow", "core/claim/exclusive.go",
 		`c.StartAttempt()`, ``,
-		"core/claim.TestKeyWait_IsRefreshedAndEnded",
+		"core/claim.TestExclusionWait_IsRefreshedAndEnded",
 	},
 	{
 		"X7", "a replay uses a stale read", "core/claim/replay.go",

@@ -297,7 +297,7 @@ var executionMutants = []mutant{
 	},
 	{
 		"O12", "a holder's dead letter is discarded", "queue/deadletter/scope.go",
-		`m.Claim.KeepsKey() && m.CarriesTask()`, `false`,
+		`exclusive.KeepsKey(m.Claim) && m.CarriesTask()`, `false`,
 		"../test/advice.TestExclusive_HolderIsNotDiscarded",
 	},
 	{

@@ -64,7 +64,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"C14", "the key window never restarts", "core/claim/acquire.go",
-		`a.req.Key.Length > 0`, `false`,
+		`a.req.KeyWindow.Length > 0`, `false`,
 		"core/worker.TestReplay_RunsExactlyWhenReportedSafe",
 	},
 	{

@@ -72,7 +72,7 @@ var exclusiveHistoryMutants = []promiseMutant{
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "a discard leaves an exclusive key blocked", file: "queue/deadletter/scope.go",
-		original: `m.Claim.KeepsKey() && m.CarriesTask()`, replacement: `false`,
+		original: `exclusive.KeepsKey(m.Claim) && m.CarriesTask()`, replacement: `false`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "CERTAIN", description: "a task that waits for its exclusive key is in doubt", file: "core/journal/journal.go",

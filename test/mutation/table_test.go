@@ -204,7 +204,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W2", "an idempotent call is made after its key may have expired", "core/worker/step.go",
-		`key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow())`, `false`,
+		`window.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow())`, `false`,
 		"core/worker.TestKeyWindow_SkipsLongerCall",
 	},
 	{

@@ -14,7 +14,7 @@ func TestKeyIndex_RetainsEachEntryForItsLongestRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		add := func(id string, retention time.Duration) {
-			w.Must(w.db.Claims().IndexKey(t.Context(), "orders", "7/#?", claim.KeyEntry{TaskID: "t", ClaimID: id}, retention))
+			w.Must(w.db.Claims().IndexBusinessKey(t.Context(), "orders", "7/#?", claim.BusinessKeyEntry{TaskID: "t", ClaimID: id}, retention))
 		}
 		expect := func(consumer, want string) {
 			t.Helper()

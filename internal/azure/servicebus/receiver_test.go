@@ -186,7 +186,7 @@ func TestSettle_LeaveAndZeroSettlementLetLockExpire(t *testing.T) {
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			switch d.Count {
 			case 1:
-				return delivery.LetExpire()
+				return delivery.Settlement{Action: delivery.Leave}
 			case 2:
 				return delivery.Settlement{}
 			}

@@ -190,7 +190,7 @@ func (a *acquisition) resume(old Claim) (Claim, State, bool) {
 		return a.fail(old, unknown(callStarted))
 	case old.KeyDropped(a.req.Plan):
 		return a.fail(old, unknown("a call may have been made with an idempotency key that the handler no longer declares"))
-	case next.InDoubt() && !next.AtLeastOnce() && !lookup && a.req.Key.Passed(old.Pending.FirstCallAt, a.now):
+	case next.InDoubt() && !next.AtLeastOnce() && !lookup && a.req.KeyWindow.Passed(old.Pending.FirstCallAt, a.now):
 		return a.fail(old, journal.Failure{Reason: message.KeyWindowPassed, Description: "an earlier call may have been applied, and its idempotency key may have expired", Outcome: journal.EffectUnknown})
 	case a.tooOld():
 		return a.fail(old, journal.Failure{Reason: message.TooOld, Description: "past notAfter", Outcome: old.Effect()})
@@ -219,7 +219,7 @@ const (
 // park handles a task that this worker's handler must not run. It leaves the claim released for a worker with
 // another handler, and records why.
 func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
-	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Schedule.DeadlineFor(WaitHandlerChanged, &old, a.now))
+	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Deadlines.DeadlineFor(WaitHandlerChanged, &old, a.now))
 	refresh := old.awaitsPreviousHandler() && a.req.Source.HasReconciler && a.age >= parkedRefresh
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
@@ -244,11 +244,11 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 // start takes the claim for a new attempt, with a new owner and fencing token.
 func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
-	if next.Exclusion.Wait.Holder == "" { // a waiter makes no call before EndKeyWait (exclusive/X6)
+	if next.Exclusion.Wait.Holder == "" { // a waiter makes no call before EndExclusionWait (exclusive/X6)
 		next.StartAttempt()
 	}
 	next.noteFirstMessage(a.req.Origin)
-	next.noteKey(a.req.ExclusiveKey)
+	next.noteExclusiveKey(a.req.ExclusiveKey)
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
 		next.Attempts[n-1].Lease = old.LeaseSeconds
 	}
@@ -268,7 +268,7 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 // window is not restarted on every attempt, because a handler may put FirstCallAt in its request, and a retry should
 // send the same request.
 func (a *acquisition) windowHalfSpent(start time.Time) bool {
-	return start.IsZero() || a.req.Key.Length > 0 && a.now.Sub(start) >= a.req.Key.Usable()/2
+	return start.IsZero() || a.req.KeyWindow.Length > 0 && a.now.Sub(start) >= a.req.KeyWindow.Usable()/2
 }
 
 func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
@@ -334,13 +334,13 @@ func (a *acquisition) adopt(c Claim) Claim {
 	if a.req.Plan.Workflow && c.Workflow == nil {
 		c.Workflow, c.Pending.FirstCallAt = &journal.Workflow{StartedAt: a.now}, a.now
 	}
-	c.declare(a.req.Key, a.req.Timeout)
+	c.declare(a.req.KeyWindow, a.req.Timeout)
 	return c
 }
 
 // declare records the handler's key window and call timeout in the claim, where a later replay needs them.
-func (c *Claim) declare(key journal.KeyWindow, timeout time.Duration) {
-	c.KeySeconds, c.CallSeconds = int(max(key.Usable(), 0)/time.Second), max(c.CallSeconds, seconds(timeout))
+func (c *Claim) declare(window journal.KeyWindow, timeout time.Duration) {
+	c.KeySeconds, c.CallSeconds = int(max(window.Usable(), 0)/time.Second), max(c.CallSeconds, seconds(timeout))
 }
 
 // seconds converts d to whole seconds, rounding up.

@@ -53,7 +53,7 @@ type Claim struct {
 	Released        bool        // no worker holds the claim
 	NotBefore       time.Time   // when the next attempt is due, if the claim is released
 	Waiting         *Waiting    // why the task waits; may be outdated, so read it through WaitingFor
-	Deadline        time.Time   // overrides the message's deadline if later; read it through Schedule
+	Deadline        time.Time   // overrides the message's deadline if later; read it through Deadlines
 	NotAfter        time.Time   // overrides the message's notAfter if later; read it through LastsUntil
 	Carrier         Carrier     // the message that continues a workflow on an existing queue after a signal
 	CancelRequested bool        // no further call is authorised
@@ -149,7 +149,7 @@ const (
 	WaitMessage        = "message" // a signal has arrived before the task's message: see AwaitsMessage
 	WaitChildren       = "children"
 	WaitQueued         = "queued"    // no worker has received the message of a child or a start
-	WaitExclusive      = "exclusive" // another task has its key: see Claim.KeyWait
+	WaitExclusive      = "exclusive" // another task has its key: see Claim.ExclusionWait
 	WaitNoHandler      = "no-handler"
 	WaitHandlerChanged = "handler-changed"
 )

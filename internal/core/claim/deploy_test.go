@@ -22,7 +22,7 @@ func TestAcquire_WaitsForTheRecordedPlan(t *testing.T) {
 }
 
 func dueInADay(r *claim.Request) {
-	r.Schedule = claim.Schedule{Deadline: requested.Add(day), NotAfter: requested.Add(message.TaskLifetime)}
+	r.Deadlines = claim.Deadlines{Deadline: requested.Add(day), NotAfter: requested.Add(message.TaskLifetime)}
 }
 
 // A task waits for a worker with its previous handler until the deadline that the API shows (claim/C11).
@@ -32,11 +32,11 @@ func TestAcquire_WaitsForTheRecordedPlanUntilTheDeadlineThatIsShown(t *testing.T
 			c.Plan.Steps, c.Deadline = []journal.PlannedStep{{Name: "charge"}}, requested.Add(36*time.Hour)
 		})
 		req := request(dueInADay, func(r *claim.Request) {
-			r.Plan.Steps, r.Schedule.Length = []journal.PlannedStep{{Name: "payment"}}, length
+			r.Plan.Steps, r.Deadlines.Length = []journal.PlannedStep{{Name: "payment"}}, length
 		})
-		req.NotAfter = req.Schedule.NotAfter
+		req.NotAfter = req.Deadlines.NotAfter
 		parked, _, _ := claim.Acquire(c, 0, req, ours, policy)
-		shown := req.Schedule.DeadlineOf(&parked, requested)
+		shown := req.Deadlines.DeadlineOf(&parked, requested)
 		for at, want := range map[time.Time]claim.Kind{shown: claim.Busy, shown.Add(time.Second): claim.Failed} {
 			req.Now = func() time.Time { return at }
 			if _, v, _ := claim.Acquire(&parked, 0, req, ours, policy); v.Kind != want {
@@ -69,7 +69,7 @@ func TestExamine_ResendsATaskThatWaitsForItsPreviousHandlerOnlyIfItsMessageIsLos
 	req := request(dueInADay, func(r *claim.Request) {
 		r.Plan.Steps, r.Source = []journal.PlannedStep{{Name: "payment"}}, claim.TaskQueue
 	})
-	e := claim.Execution{ID: req.ID, Run: 1, NotAfter: req.Schedule.NotAfter, Now: requested}
+	e := claim.Execution{ID: req.ID, Run: 1, NotAfter: req.Deadlines.NotAfter, Now: requested}
 	for _, interval := range []time.Duration{10 * time.Second, 299 * time.Second, 5 * time.Minute} {
 		c, _, _ := claim.Acquire(held(released, func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{Name: "charge"}} }), 0, req, ours, policy)
 		var age time.Duration

@@ -53,7 +53,7 @@ func task(change ...func(*claim.Request)) claim.Request {
 	a := claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked"},
 		Replay:   claim.Replay{Run: 1},
-		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, KeyWindow: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}},
 		Source:   claim.TaskQueue, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 	for _, f := range change {

@@ -21,7 +21,7 @@ func ExampleAcquire() {
 	req := claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…"},
 		Replay:   claim.Replay{Run: 1},
-		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, KeyWindow: journal.KeyWindow{Length: 24 * time.Hour}},
 		Source:   claim.TaskQueue, NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
 	}
 
@@ -77,7 +77,7 @@ func ExampleManager() {
 	req := claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…"},
 		Replay:   claim.Replay{Run: 1},
-		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, KeyWindow: journal.KeyWindow{Length: 24 * time.Hour}},
 		Source:   claim.TaskQueue, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 

@@ -12,41 +12,43 @@ import (
 
 // Exclusion is what a claim records about its exclusive key. Package exclusive has the rules.
 type Exclusion struct {
-	Key   string          `json:"key"`            // a hash of the key
-	Wait  journal.KeyWait `json:"wait,omitzero"`  // set from a wait for the key until the task takes it
-	Stale bool            `json:"stale,omitzero"` // see HasStaleRead
+	Key   string                `json:"key"`            // a hash of the key
+	Wait  journal.ExclusionWait `json:"wait,omitzero"`  // set from a wait for the key until the task takes it
+	Stale bool                  `json:"stale,omitzero"` // see HasStaleRead
 }
 
-// KeyWaitRefresh is how often a waiter's claim is rewritten, so that it does not become overdue.
-const KeyWaitRefresh = 10 * time.Minute
+// ExclusionWaitRefresh is how often a waiter's claim is rewritten, so that it does not become overdue.
+const ExclusionWaitRefresh = 10 * time.Minute
 
 // ErrStaleRead explains why a task with HasStaleRead does not continue.
 var ErrStaleRead = errors.New("it freed its exclusive key when it failed, so another task may have changed what its read-only steps have read")
 
-// noteKey stores the key of a claim that has none. A call that was made without the key is settled first (exclusive/X5).
-func (c *Claim) noteKey(key string) {
+// noteExclusiveKey stores the key of a claim that has none. A call that was made without the key is settled first (exclusive/X5).
+func (c *Claim) noteExclusiveKey(key string) {
 	if c.Exclusion.Key == "" && !c.Unsettled() {
 		c.Exclusion.Key = key
 	}
 }
 
-// KeyWait returns the task's wait for its exclusive key, or nil if it waits for something else or not at all. c may be nil.
-func (c *Claim) KeyWait() *journal.KeyWait {
+// ExclusionWait returns the task's wait for its exclusive key, or nil if it waits for something else or not at all. c may be nil.
+func (c *Claim) ExclusionWait() *journal.ExclusionWait {
 	if c == nil || c.Phase() != PhaseExcluded {
 		return nil
 	}
 	return &c.Exclusion.Wait
 }
 
+// WaitsUntil returns when the task's wait for its exclusive key times out, or else Claim.NotBefore.
+func (c *Claim) WaitsUntil() time.Time {
+	if c.ExclusionWait() != nil {
+		return c.Exclusion.Wait.Until
+	}
+	return c.NotBefore
+}
+
 // HalfDone reports whether the task has failed with a partial or unknown effect. Such a task keeps its exclusive key.
 func (c *Claim) HalfDone() bool {
 	return c.Status == StatusFailed && c.Effect() != journal.EffectNone && c.Effect() != journal.EffectCompensated
-}
-
-// BlocksKey reports whether the task has failed and keeps its exclusive key, so that other tasks with the key wait until an
-// operator ends it. c may be nil.
-func (c *Claim) BlocksKey() bool {
-	return c != nil && c.Exclusion.Key != "" && c.Exclusion.Wait.Holder == "" && c.HalfDone()
 }
 
 // HasStaleRead reports whether the task has freed its exclusive key since a read-only step. A later run would act on that
@@ -61,10 +63,10 @@ func (r *Request) startsOver(c *Claim) bool {
 	return r.Repair != nil && !r.Resubmitted && r.Run > c.Run && c.HasStaleRead() && c.Repairable() == nil
 }
 
-// EndKeyWait records that a task that has waited now has its key, and gives it a new deadline.
-func (l *Lease) EndKeyWait(ctx context.Context, deadline time.Time) error {
+// EndExclusionWait records that a task that has waited now has its key, and gives it a new deadline.
+func (l *Lease) EndExclusionWait(ctx context.Context, deadline time.Time) error {
 	err := l.writeWhileValid(ctx, func(c *Claim) {
-		c.Exclusion.Wait, c.Deadline = journal.KeyWait{}, message.Latest(c.Deadline, deadline)
+		c.Exclusion.Wait, c.Deadline = journal.ExclusionWait{}, message.Latest(c.Deadline, deadline)
 		c.StartAttempt()
 	})
 	if err != nil {
@@ -73,12 +75,12 @@ func (l *Lease) EndKeyWait(ctx context.Context, deadline time.Time) error {
 	return nil
 }
 
-// RefreshKeyWait rewrites a waiter's claim without acquiring it, if the key has another holder or the record is
-// KeyWaitRefresh old. c is a version of that claim.
-func (m *Manager) RefreshKeyWait(ctx context.Context, c *Claim, holder string, now time.Time) error {
+// RefreshExclusionWait rewrites a waiter's claim without acquiring it, if the key has another holder or the record is
+// ExclusionWaitRefresh old. c is a version of that claim.
+func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder string, now time.Time) error {
 	outdated := func(c *Claim) bool {
-		w := c.KeyWait()
-		return w != nil && (w.Holder != holder || now.Sub(w.At) >= KeyWaitRefresh)
+		w := c.ExclusionWait()
+		return w != nil && (w.Holder != holder || now.Sub(w.At) >= ExclusionWaitRefresh)
 	}
 	if !outdated(c) {
 		return nil
@@ -89,7 +91,7 @@ func (m *Manager) RefreshKeyWait(ctx context.Context, c *Claim, holder string, n
 		}
 		next := *current
 		next.Exclusion.Wait.Holder, next.Exclusion.Wait.At = holder, now
-		next.Waiting = &Waiting{Reason: WaitExclusive, Description: DescribeKeyWait(holder), Fence: next.Fence}
+		next.Waiting = &Waiting{Reason: WaitExclusive, Description: DescribeExclusionWait(holder), Fence: next.Fence}
 		return next, true, nil
 	})
 	if err != nil {
@@ -98,5 +100,5 @@ func (m *Manager) RefreshKeyWait(ctx context.Context, c *Claim, holder string, n
 	return nil
 }
 
-// DescribeKeyWait returns the Waiting.Description of a task that waits for the given holder.
-func DescribeKeyWait(holder string) string { return "task " + holder + " has its exclusive key" }
+// DescribeExclusionWait returns the Waiting.Description of a task that waits for the given holder.
+func DescribeExclusionWait(holder string) string { return "task " + holder + " has its exclusive key" }

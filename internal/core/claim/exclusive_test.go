@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -14,7 +15,7 @@ func bringsKey(r *claim.Request)      { r.ExclusiveKey = "new" }
 
 func waitsForKey(c *claim.Claim) {
 	withExclusiveKey(c)
-	c.Release(journal.Pause{KeyWait: &journal.KeyWait{Holder: "other", Run: 1}})
+	c.Release(journal.Pause{ExclusionWait: &journal.ExclusionWait{Holder: "other", Run: 1}})
 }
 
 func hasRead(c *claim.Claim) {
@@ -70,8 +71,8 @@ func TestClaim_ReportsItsExclusiveKey(t *testing.T) {
 		{name: "a read without a key", claim: held(hasRead, failed)},
 	} {
 		c := test.claim
-		if waits := c.KeyWait() != nil; waits != test.waits || c.BlocksKey() != test.blocks || c.HasStaleRead() != test.stale {
-			t.Errorf("%s: waits %t, blocks %t, stale %t; want %t, %t, %t", test.name, waits, c.BlocksKey(), c.HasStaleRead(), test.waits, test.blocks, test.stale)
+		if waits := c.ExclusionWait() != nil; waits != test.waits || exclusive.BlocksKey(c) != test.blocks || c.HasStaleRead() != test.stale {
+			t.Errorf("%s: waits %t, blocks %t, stale %t; want %t, %t, %t", test.name, waits, exclusive.BlocksKey(c), c.HasStaleRead(), test.waits, test.blocks, test.stale)
 		}
 	}
 }
@@ -129,33 +130,33 @@ func TestResolve_RefusesOneStepAfterAStaleRead(t *testing.T) {
 }
 
 // A waiter is in doubt about no call until it has stored that it has the key (exclusive/X6).
-func TestKeyWait_IsRefreshedAndEnded(t *testing.T) {
+func TestExclusionWait_IsRefreshedAndEnded(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		m, start := w.manager("worker"), time.Now().UTC()
 		lease := w.acquire(m, task(bringsKey))
-		_, err := lease.Release(t.Context(), journal.Pause{KeyWait: &journal.KeyWait{Holder: "a", At: start, Run: 1}})
+		_, err := lease.Release(t.Context(), journal.Pause{ExclusionWait: &journal.ExclusionWait{Holder: "a", At: start, Run: 1}})
 		w.Must(err)
 		lease.Close()
 		for _, test := range []struct {
 			holder string
 			after  time.Duration
 			writes bool
-		}{{"a", claim.KeyWaitRefresh - time.Second, false}, {"a", claim.KeyWaitRefresh, true}, {"b", claim.KeyWaitRefresh, true}} {
+		}{{"a", claim.ExclusionWaitRefresh - time.Second, false}, {"a", claim.ExclusionWaitRefresh, true}, {"b", claim.ExclusionWaitRefresh, true}} {
 			before := w.stored()
-			w.Must(m.RefreshKeyWait(t.Context(), &before.Claim, test.holder, start.Add(test.after)))
-			if s := w.stored(); (s.ETag != before.ETag) != test.writes || s.Claim.KeyWait().Holder != test.holder || s.Claim.Fence != 1 || s.Claim.InDoubt() {
+			w.Must(m.RefreshExclusionWait(t.Context(), &before.Claim, test.holder, start.Add(test.after)))
+			if s := w.stored(); (s.ETag != before.ETag) != test.writes || s.Claim.ExclusionWait().Holder != test.holder || s.Claim.Fence != 1 || s.Claim.InDoubt() {
 				t.Errorf("%+v: got %+v", test, s)
 			}
 		}
 
 		waiter := w.stored().Claim
 		lease = w.acquire(m, task(again))
-		w.Must(m.RefreshKeyWait(t.Context(), &waiter, "c", start)) // from a delivery that has read the claim earlier
+		w.Must(m.RefreshExclusionWait(t.Context(), &waiter, "c", start)) // from a delivery that has read the claim earlier
 		if c := w.stored().Claim; c.InDoubt() || c.Exclusion.Wait.Holder != "b" {
 			t.Errorf("after the acquisition: %+v", c)
 		}
 		deadline := start.Add(time.Hour)
-		w.Must(lease.EndKeyWait(t.Context(), deadline))
+		w.Must(lease.EndExclusionWait(t.Context(), deadline))
 		if c := w.stored().Claim; !c.InDoubt() || c.Exclusion != (claim.Exclusion{Key: "new"}) || !c.Deadline.Equal(deadline) {
 			t.Errorf("after the wait: %+v", c)
 		}

@@ -17,7 +17,7 @@ func (c *Claim) HasTypeFrom() bool { return c != nil && c.Origin != nil && c.Ori
 
 // IsFormerOf reports whether the entry shows that a task still runs under a former claim id. presentID is the id that
 // the current worker settings derive for that task.
-func (e KeyEntry) IsFormerOf(presentID string) bool {
+func (e BusinessKeyEntry) IsFormerOf(presentID string) bool {
 	return e.TaskID == presentID && e.ClaimID != presentID
 }
 

@@ -50,7 +50,7 @@ func (h *history) step(n int) (what string, fromTake bool) {
 	req := claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked"},
 		Replay:   claim.Replay{Run: 1 + h.random.IntN(4), Asserted: h.random.IntN(4) == 0},
-		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: h.random.IntN(3) > 0}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: h.random.IntN(3) > 0}, KeyWindow: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}},
 		Source:   claim.TaskQueue, NotAfter: begun.Add(20 * time.Hour), Now: func() time.Time { return h.now },
 	}
 	h.asserted = req.Asserted

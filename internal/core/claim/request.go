@@ -13,12 +13,12 @@ type Request struct {
 	Handler
 	Source Source
 
-	Schedule Schedule  // if the handler has changed, limits the wait for a worker that still has the old handler
-	NotAfter time.Time // Schedule.NotAfter, or a later time that a workflow's wait has put in the message
-	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
-	Carrier  string    // identifies the message that carries the task: its original MessageId, which retries retain
-	Signals  int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
-	WakeUp   string    // if a signal on an existing queue caused this message: the id of that wake-up
+	Deadlines Deadlines // if the handler has changed, limits the wait for a worker that still has the old handler
+	NotAfter  time.Time // Deadlines.NotAfter, or a later time that a workflow's wait has put in the message
+	Resumes   bool      // the message continues a workflow or a failed run, so it never creates the claim
+	Carrier   string    // identifies the message that carries the task: its original MessageId, which retries retain
+	Signals   int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
+	WakeUp    string    // if a signal on an existing queue caused this message: the id of that wake-up
 
 	Now           func() time.Time
 	ReadFirst     bool          // read before writing; set for a redelivery, whose create would conflict
@@ -60,7 +60,7 @@ type Replay struct {
 type Handler struct {
 	NoHandler bool // the worker has no handler for the type; the claim records that, and is not acquired
 	Plan      journal.Plan
-	Key       journal.KeyWindow
+	KeyWindow journal.KeyWindow
 	Timeout   time.Duration // the timeout of the handler's longest call
 }
 

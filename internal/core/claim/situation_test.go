@@ -136,7 +136,7 @@ func (s situation) request() claim.Request {
 	return claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked"},
 		Replay:   claim.Replay{Run: s.run, Asserted: s.asserted},
-		Handler:  claim.Handler{Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}, Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()}},
+		Handler:  claim.Handler{KeyWindow: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}, Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()}},
 		Source:   claim.TaskQueue, NotAfter: s.notAfter.time(), Now: func() time.Time { return requested },
 	}
 }

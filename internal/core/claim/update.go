@@ -42,8 +42,8 @@ func (c *Claim) Release(p journal.Pause) {
 	c.Pause(p)
 	waiting := Waiting{Reason: WaitRetrying, Description: p.Description, Fence: c.Fence}
 	switch {
-	case p.KeyWait != nil:
-		waiting.Reason, c.Exclusion.Wait = WaitExclusive, *p.KeyWait
+	case p.ExclusionWait != nil:
+		waiting.Reason, c.Exclusion.Wait = WaitExclusive, *p.ExclusionWait
 	case p.HandlerChanged:
 		waiting.Reason = WaitHandlerChanged
 	case p.Suspended && c.Workflow.Wait.Awaited() != nil:

@@ -33,7 +33,7 @@ func (r *Request) handedOver(c *Claim) bool {
 	// This is the producer's message, not a wake-up. Drop it only if it was enqueued before a wake-up took over the
 	// workflow. A later message is a resend by the producer, which the workflow needs if the wake-up is lost.
 	case r.WakeUp == "":
-		return r.Schedule.QueuedAt.Before(c.Carrier.Since)
+		return r.Deadlines.QueuedAt.Before(c.Carrier.Since)
 	}
 	return r.Signals <= c.Carrier.Signals || r.Run < c.Run || c.Status == StatusFailed
 }

@@ -12,7 +12,7 @@ import (
 // (claim/C27).
 func TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced(t *testing.T) {
 	since := requested.Add(-time.Hour)
-	timer := func(r *claim.Request) { r.Schedule.QueuedAt = since.Add(-time.Minute) }
+	timer := func(r *claim.Request) { r.Deadlines.QueuedAt = since.Add(-time.Minute) }
 	wakeUp := func(id string, signals, run int) func(*claim.Request) {
 		return func(r *claim.Request) { r.WakeUp, r.Signals, r.Run = id, signals, run }
 	}
@@ -24,7 +24,7 @@ func TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced(t *testing.T) {
 	}{
 		"the carrier":                 {wakeUp("b", 2, 2), false, claim.Acquired, "b"},
 		"the timer":                   {timer, false, claim.Replaced, "b"},
-		"a later resend":              {func(r *claim.Request) { r.Schedule.QueuedAt = since.Add(time.Minute) }, false, claim.Acquired, "b"},
+		"a later resend":              {func(r *claim.Request) { r.Deadlines.QueuedAt = since.Add(time.Minute) }, false, claim.Acquired, "b"},
 		"another payload":             {func(r *claim.Request) { timer(r); r.Fingerprint = "other" }, false, claim.Rejected, "b"},
 		"a repeated wake-up":          {wakeUp("c", 2, 2), false, claim.Replaced, "b"},
 		"a later signal's wake-up":    {wakeUp("c", 3, 2), false, claim.Acquired, "c"},

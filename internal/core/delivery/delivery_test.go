@@ -23,7 +23,7 @@ func TestSettlement_Constructors(t *testing.T) {
 		{"a zero delay would be a hot loop", delivery.RetryAfter(0), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
 		{"a negative delay", delivery.RetryAfter(-time.Hour), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
 		{"reject has a reason", delivery.Reject("TooOld", "past notAfter"), delivery.Settlement{Action: delivery.DeadLetter, Reason: "TooOld", Description: "past notAfter"}, "dead-letter"},
-		{"let expire leaves", delivery.LetExpire(), delivery.Settlement{Action: delivery.Leave}, "leave"},
+		{"leave has a name", delivery.Settlement{Action: delivery.Leave}, delivery.Settlement{Action: delivery.Leave}, "leave"},
 	} {
 		if test.got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, test.got, test.want)

@@ -124,9 +124,6 @@ func Reject(reason, description string) Settlement {
 	return Settlement{Action: DeadLetter, Reason: reason, Description: description}
 }
 
-// LetExpire leaves the message locked until its lock expires.
-func LetExpire() Settlement { return Settlement{Action: Leave} }
-
 // Instead of keeping a message locked while it waits, a receiver can give it back with an AMQP release. Unlike an
 // abandon, a release raises the delivery count only if Service Bus rejects the release or the link has failed. Because
 // that can happen, a receiver releases a message only while its delivery count is well below the default

@@ -33,6 +33,21 @@ func Free(key string, holder *claim.Stored) bool {
 	}
 }
 
+// KeepsKey reports whether the task keeps its key until it completes or is cancelled. It is also true of an unfinished
+// task that has not yet tried to take the key. c may be nil.
+func KeepsKey(c *claim.Claim) bool {
+	return BlocksKey(c) || c != nil && c.Status == claim.StatusInProgress && c.Exclusion.Key != "" && !LacksKey(c)
+}
+
+// BlocksKey reports whether the task has failed and keeps its key, so that other tasks with the key wait until an
+// operator ends it. c may be nil.
+func BlocksKey(c *claim.Claim) bool {
+	return c != nil && c.Exclusion.Key != "" && c.Exclusion.Wait.Holder == "" && c.HalfDone()
+}
+
+// LacksKey reports whether the task waits for its key, or has failed during that wait. c may be nil.
+func LacksKey(c *claim.Claim) bool { return c != nil && !c.Stopped() && c.Exclusion.Wait.Holder != "" }
+
 // Lingers is CancelDelay for any claim. It returns zero unless the task is cancelled, and had its key then.
 func Lingers(stored *claim.Stored) time.Duration {
 	if c := &stored.Claim; c.Status != claim.StatusCancelled || c.Exclusion.Key == "" || c.Exclusion.Wait.Holder != "" {

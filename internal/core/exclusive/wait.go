@@ -31,8 +31,8 @@ func (k *Keys) Wait(ctx context.Context, d *delivery.Delivery, c *claim.Claim, h
 		return 0, nil
 	}
 	wait, now := c.Exclusion.Wait, d.BrokerNow()
-	if !busy || now.Sub(wait.At) >= claim.KeyWaitRefresh { // each holder of a busy key is not worth a write
-		err = k.Claims.RefreshKeyWait(ctx, c, held.Holder, now)
+	if !busy || now.Sub(wait.At) >= claim.ExclusionWaitRefresh { // each holder of a busy key is not worth a write
+		err = k.Claims.RefreshExclusionWait(ctx, c, held.Holder, now)
 	}
 	delay := min(max(now.Sub(wait.Since)/3, shortestDelay), longestDelay)
 	delay += time.Duration(float64(delay) * (rand.Float64() - 0.5) * 0.4)

@@ -52,7 +52,7 @@ func (r *waitingRoom) wait(ctx context.Context, t *testing.T, age time.Duration)
 	now, end := time.Now(), make(chan waitEnd, 1)
 	slot := &concurrency.Slot{Limiter: r.limiter, Stopping: r.stopping, Lock: concurrency.Lock{Since: now, Duration: 5 * time.Minute}}
 	d := &delivery.Delivery{Metadata: delivery.Metadata{OriginalEnqueuedAt: now.Add(-age)}, LockedAt: now, Received: now, Slot: slot}
-	wait := journal.KeyWait{Holder: r.holder.ID, At: now, Since: now.Add(-age), Until: r.deadline}
+	wait := journal.ExclusionWait{Holder: r.holder.ID, At: now, Since: now.Add(-age), Until: r.deadline}
 	c := &claim.Claim{ID: fmt.Sprint("waiter-", age), Exclusion: claim.Exclusion{Key: r.holder.Exclusion.Key, Wait: wait}}
 	go func() {
 		r.limiter.Occupy(1)

@@ -79,15 +79,15 @@ type Decision struct {
 // Pause describes how long a task waits, and what its next attempt must know about this one.
 type Pause struct {
 	Delay          time.Duration
-	Until          time.Time  // when Delay ends; zero if the next attempt may start at once
-	Counted        bool       // the call spent a try
-	NothingApplied bool       // this attempt did not apply the pending step
-	Accepted       *Operation // the next attempt polls this operation
-	Lookup         bool       // the next attempt looks up the effect
-	Postponed      bool       // this attempt skipped its lookup, which therefore does not count towards maxLookups
-	Suspended      bool       // the workflow sleeps or waits for a signal
-	HandlerChanged bool       // the workflow function differs from the journal
-	KeyWait        *KeyWait   // another task has the exclusive key
+	Until          time.Time      // when Delay ends; zero if the next attempt may start at once
+	Counted        bool           // the call spent a try
+	NothingApplied bool           // this attempt did not apply the pending step
+	Accepted       *Operation     // the next attempt polls this operation
+	Lookup         bool           // the next attempt looks up the effect
+	Postponed      bool           // this attempt skipped its lookup, which therefore does not count towards maxLookups
+	Suspended      bool           // the workflow sleeps or waits for a signal
+	HandlerChanged bool           // the workflow function differs from the journal
+	ExclusionWait  *ExclusionWait // another task has the exclusive key
 	Description    string
 
 	// KeepLease lets the lease expire instead of releasing the claim, because the handler is still running.

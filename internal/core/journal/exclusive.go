@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// KeyWait is a run's wait for an exclusive key. Its times come from the Service Bus clock.
-type KeyWait struct {
+// ExclusionWait is a run's wait for an exclusive key. Its times come from the Service Bus clock.
+type ExclusionWait struct {
 	Holder string    `json:"holder"` // the id of the claim that had the key at the time At
 	At     time.Time `json:"at"`     // when this record was last written
 	Run    int       `json:"run"`    // the run that waits

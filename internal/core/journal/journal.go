@@ -127,7 +127,7 @@ func (j *Journal) Finish(step string, r message.StepResult) {
 
 // Pause records an attempt that ended with the decision to wait.
 func (j *Journal) Pause(p Pause) {
-	if p.KeyWait != nil {
+	if p.ExclusionWait != nil {
 		j.ForgetAttempts()
 		return
 	}

@@ -18,11 +18,11 @@ import (
 // claim, the claim's history lists it as a claim.Attempt.
 type attempt struct {
 	*Worker
-	delivery delivery.Delivery
-	task     Task
-	handler  *handler.Handler  // nil if this worker has none for the type
-	key      journal.KeyWindow // the key window that the handler's steps share; in a workflow, each step has its own
-	schedule claim.Schedule
+	delivery  delivery.Delivery
+	task      Task
+	handler   *handler.Handler  // nil if this worker has none for the type
+	keyWindow journal.KeyWindow // the key window that the handler's steps share; in a workflow, each step has its own
+	deadlines claim.Deadlines
 
 	// presentID is the claim id that the current settings derive from the message. It stays the same when adoptFormer
 	// switches the task to a former id.
@@ -56,7 +56,7 @@ type attempt struct {
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, presentID: task.ExecutionID, handler: w.Handlers[task.Type]}
-	a.schedule = claim.Schedule{Deadline: task.Deadline, NotAfter: task.NotAfter, QueuedAt: d.OriginalEnqueuedAt}
+	a.deadlines = claim.Deadlines{Deadline: task.Deadline, NotAfter: task.NotAfter, QueuedAt: d.OriginalEnqueuedAt}
 	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
 	if !task.Source.Expires {
 		a.delivery.ExpiresAt = time.Time{}
@@ -65,12 +65,12 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	if a.handler == nil {
 		return a
 	}
-	a.schedule.Length = a.handler.Deadline
+	a.deadlines.Length = a.handler.Deadline
 	a.task.Deadline = a.deadline(nil) // admit needs the deadline before the claim is read
-	a.key.Length = a.handler.KeyWindow()
+	a.keyWindow.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.HasKey() { // the whole call must fit into the key window
-			a.key.Margin = max(a.key.Margin, w.KeyMargin+step.Timeout)
+			a.keyWindow.Margin = max(a.keyWindow.Margin, w.KeyMargin+step.Timeout)
 		}
 	}
 	return a
@@ -126,13 +126,13 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin},
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
-		Source:   t.Source, Schedule: a.pausedSchedule(), NotAfter: t.NotAfter,
+		Source:   t.Source, Deadlines: a.pausedDeadlines(), NotAfter: t.NotAfter,
 		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
 		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil || a.exclusion.claimExists, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
 	}
 	if a.handler != nil {
-		req.Handler = claim.Handler{Plan: journal.PlanOf(a.handler.Steps), Key: a.key, Timeout: a.handler.Timeout()}
+		req.Handler = claim.Handler{Plan: journal.PlanOf(a.handler.Steps), KeyWindow: a.keyWindow, Timeout: a.handler.Timeout()}
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
 	if a.flow != nil {

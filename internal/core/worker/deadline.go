@@ -14,13 +14,13 @@ func (a *attempt) deadline(c *claim.Claim) time.Time {
 }
 
 func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
-	return a.pausedSchedule().DeadlineFor(reason, c, a.delivery.BrokerNow())
+	return a.pausedDeadlines().DeadlineFor(reason, c, a.delivery.BrokerNow())
 }
 
-// pausedSchedule returns the inputs for computing the task's deadline, including an operator's last pause or resume of
+// pausedDeadlines returns the inputs for computing the task's deadline, including an operator's last pause or resume of
 // its type.
-func (a *attempt) pausedSchedule() claim.Schedule {
-	s := a.schedule
+func (a *attempt) pausedDeadlines() claim.Deadlines {
+	s := a.deadlines
 	if a.permit != nil {
 		s.Pause = a.permit.Pause()
 	}

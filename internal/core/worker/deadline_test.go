@@ -22,7 +22,7 @@ func TestOwnDeadline_CountsFromTheStartOfTheRun(t *testing.T) {
 		"replay on the last day":   {21 * day, 20*day + 12*time.Hour, time.Hour, 20*day + 13*time.Hour},
 		"existing queue":           {21 * day, 0, time.Hour, time.Hour},
 	} {
-		s := claim.Schedule{Deadline: zero.Add(test.sent), NotAfter: zero.Add(21 * day), QueuedAt: zero.Add(test.enqueued), Length: test.length}
+		s := claim.Deadlines{Deadline: zero.Add(test.sent), NotAfter: zero.Add(21 * day), QueuedAt: zero.Add(test.enqueued), Length: test.length}
 		if got := s.DeadlineOf(nil, zero).Sub(zero); got != test.want {
 			t.Errorf("%s: deadline after %v, want %v", name, got, test.want)
 		}
@@ -34,7 +34,7 @@ func TestOwnDeadline_ShortensNoWaitForAPreviousHandler(t *testing.T) {
 	task := Task{Task: message.Task{Type: "t", Deadline: start.Add(message.DefaultDeadline), NotAfter: start.Add(message.TaskLifetime)}}
 	for length, want := range map[time.Duration]time.Duration{0: 24 * time.Hour, time.Minute: 24 * time.Hour, 72 * time.Hour: 72 * time.Hour} {
 		w := &Worker{Handlers: map[string]*handler.Handler{"t": {Deadline: length}}}
-		if got := w.newAttempt(t.Context(), delivery.Delivery{}, task).claimRequest(t.Context()).Schedule.DeadlineFor(claim.WaitHandlerChanged, nil, start).Sub(start); got != want {
+		if got := w.newAttempt(t.Context(), delivery.Delivery{}, task).claimRequest(t.Context()).Deadlines.DeadlineFor(claim.WaitHandlerChanged, nil, start).Sub(start); got != want {
 			t.Errorf("with a deadline of %v, the task waits for %v, want %v", length, got, want)
 		}
 	}
@@ -42,7 +42,7 @@ func TestOwnDeadline_ShortensNoWaitForAPreviousHandler(t *testing.T) {
 
 func TestDeadline_OfAWaitForAHandlerIsTheOneThatApplies(t *testing.T) {
 	zero := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	s := claim.Schedule{Deadline: zero.Add(message.DefaultDeadline), NotAfter: zero.Add(message.TaskLifetime), Length: time.Minute}
+	s := claim.Deadlines{Deadline: zero.Add(message.DefaultDeadline), NotAfter: zero.Add(message.TaskLifetime), Length: time.Minute}
 	for reason, want := range map[string]time.Duration{
 		claim.WaitRetrying: time.Minute, claim.WaitHandlerChanged: message.DefaultDeadline, claim.WaitNoHandler: message.TaskLifetime,
 	} {

@@ -161,7 +161,7 @@ func (b *env) acquireWith(ctx context.Context, d *claim.Manager) (*claim.Lease, 
 	lease, v, err := d.Acquire(ctx, claim.Request{
 		Identity: claim.Identity{ID: "82f3", TaskType: "t", Fingerprint: fingerprint},
 		Replay:   claim.Replay{Run: 1},
-		Handler:  claim.Handler{Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Handler:  claim.Handler{Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, KeyWindow: journal.KeyWindow{Length: 24 * time.Hour}},
 		Source:   claim.TaskQueue, NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {

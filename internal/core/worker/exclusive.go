@@ -35,10 +35,10 @@ func (a *attempt) stillAwaitsKey(ctx context.Context) (_ claim.State, waits bool
 	}
 	c, _ := a.previewClaim(ctx)
 	a.exclusion.claimExists = c != nil
-	if wait := c.KeyWait(); wait == nil || !d.BrokerNow().Before(wait.Until) {
+	if wait := c.ExclusionWait(); wait == nil || !d.BrokerNow().Before(wait.Until) {
 		return claim.State{}, false
 	}
-	held, _ := a.Keys.Look(ctx, c.Exclusion.Key, c.ID)
+	held, _ := a.ExclusiveKeys.Look(ctx, c.Exclusion.Key, c.ID)
 	if held.Holder == "" {
 		return claim.State{}, false
 	}
@@ -48,7 +48,7 @@ func (a *attempt) stillAwaitsKey(ctx context.Context) (_ claim.State, waits bool
 
 // awaitKey returns zero once the key looks free, or the delay until the next delivery.
 func (a *attempt) awaitKey(ctx context.Context, c *claim.Claim, held exclusive.Item) time.Duration {
-	delay, err := a.Keys.Wait(ctx, &a.delivery, c, held)
+	delay, err := a.ExclusiveKeys.Wait(ctx, &a.delivery, c, held)
 	if err != nil {
 		a.Log.LogAttrs(ctx, slog.LevelWarn, "wait not recorded; the task may be listed as overdue", slog.String("task", c.ID), slog.Any("err", err))
 	}
@@ -97,9 +97,9 @@ func (a *attempt) takeKey(ctx context.Context) journal.Decision {
 		return d
 	}
 	now := a.delivery.BrokerNow()
-	item, err := a.Keys.Take(ctx, &c, now)
+	item, err := a.ExclusiveKeys.Take(ctx, &c, now)
 	if err == nil && item.Holder == c.ID && c.Exclusion.Wait.Holder != "" {
-		err = a.lease.EndKeyWait(ctx, now.Add(a.handler.DeadlineLength()))
+		err = a.lease.EndExclusionWait(ctx, now.Add(a.handler.DeadlineLength()))
 	}
 	if err != nil {
 		return a.awaitStore(err)
@@ -153,14 +153,14 @@ func (a *attempt) checkAncestorKeys(ctx context.Context, c *claim.Claim) journal
 func (a *attempt) yieldTo(holder string, c *claim.Claim) journal.Decision {
 	wait, now, length := c.Exclusion.Wait, a.delivery.BrokerNow(), a.handler.DeadlineLength()
 	if wait.Run != c.Run {
-		wait = journal.KeyWait{Run: c.Run, Since: now, Until: now.Add(length)}
+		wait = journal.ExclusionWait{Run: c.Run, Since: now, Until: now.Add(length)}
 	}
-	wait.Holder, wait.At, wait.Until = holder, now, a.pausedSchedule().Pause.Deadline(wait.Until, now, length)
+	wait.Holder, wait.At, wait.Until = holder, now, a.pausedDeadlines().Pause.Deadline(wait.Until, now, length)
 	if now.Before(wait.Until) {
-		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{KeyWait: &wait, Description: claim.DescribeKeyWait(holder)}}
+		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{ExclusionWait: &wait, Description: claim.DescribeExclusionWait(holder)}}
 	}
 	return failWithoutKey(*c, message.DeadlinePassed, fmt.Sprintf("waited %v, and %s: let that task finish or cancel it, then replay this one",
-		now.Sub(wait.Since).Round(time.Second), claim.DescribeKeyWait(holder)))
+		now.Sub(wait.Since).Round(time.Second), claim.DescribeExclusionWait(holder)))
 }
 
 // failWithoutKey fails the run of a task that has not had its key, and so has no call with an unknown outcome.
@@ -178,11 +178,11 @@ func (a *attempt) leaveKey(ctx context.Context, state claim.State, err error) cl
 	switch item := a.exclusion.item; {
 	case item.Holder == "" || err != nil || a.fenced != 0: // state may not come from this attempt (exclusive/X4)
 	case item.Holder == state.Claim.ID:
-		err := a.Keys.Leave(context.WithoutCancel(ctx), state.Claim, item)
+		err := a.ExclusiveKeys.Leave(context.WithoutCancel(ctx), state.Claim, item)
 		if err != nil {
 			a.Log.LogAttrs(ctx, slog.LevelWarn, "exclusive key is free, but its item stays until the key's next task", slog.String("task", item.Holder), slog.Any("err", err))
 		}
-	case state.Claim.KeyWait() != nil:
+	case state.Claim.ExclusionWait() != nil:
 		if state.Wait = a.awaitKey(ctx, &state.Claim, item); state.Wait == 0 {
 			a.watch = atOnce{}
 		}

@@ -68,7 +68,7 @@ func (f *flow) reserveSignal(ctx context.Context, s journal.Signal) (other strin
 	case !f.task.Origin.TypeFrom:
 		return "", f.indexForRepeats(ctx)
 	}
-	first, err := f.RecordConsumption(context.WithoutCancel(ctx), claim.KeyEntry{TaskID: f.presentID, ClaimID: f.task.ExecutionID}, s)
+	first, err := f.RecordConsumption(context.WithoutCancel(ctx), claim.BusinessKeyEntry{TaskID: f.presentID, ClaimID: f.task.ExecutionID}, s)
 	if err != nil || !first.Excludes(f.task.ExecutionID, s) {
 		return "", err
 	}
@@ -86,7 +86,7 @@ func (f *flow) indexForRepeats(ctx context.Context) error {
 	}
 	err := f.storeMessage(ctx, claim.SignalledMessageID(f.task.ExecutionID), claim.RepeatWindow)
 	if errors.Is(err, message.ErrRefused) { // the message is too large, so store only the index entry
-		return f.indexKey(ctx, f.task.ExecutionID, claim.RepeatWindow)
+		return f.indexBusinessKey(ctx, f.task.ExecutionID, claim.RepeatWindow)
 	}
 	return err
 }

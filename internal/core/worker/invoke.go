@@ -189,7 +189,7 @@ func (a *attempt) recovered(ctx context.Context, who string, f handler.Func, c h
 			return
 		}
 		what := workflow.PanicText(p)
-		observe.Count(ctx, a.Counters.panics, keyType.String(c.Type))
+		observe.Count(ctx, a.Counters.panics, attrType.String(c.Type))
 		a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("in", who), slog.String("panic", what), slog.String("stack", string(debug.Stack())))
 		o = unknown(handler.Counted, who+" panicked: "+what)
 	}()

@@ -46,7 +46,7 @@ func (a *attempt) earlierCall(step handler.Step) journal.Observation {
 
 // callIfNotFound repeats a call with an unknown outcome if the step's lookup finds nothing (claim/C39). called reports
 // whether it got that far. Otherwise o is the lookup's result, or the earlier call's outcome.
-func (a *attempt) callIfNotFound(ctx context.Context, step handler.Step, key journal.KeyWindow) (o journal.Observation, called bool) {
+func (a *attempt) callIfNotFound(ctx context.Context, step handler.Step, window journal.KeyWindow) (o journal.Observation, called bool) {
 	o = a.earlierCall(step)
 	if step.Lookup == nil {
 		o.Lookup = "the replay depends on a lookup, but this worker's handler declares none"
@@ -59,5 +59,5 @@ func (a *attempt) callIfNotFound(ctx context.Context, step handler.Step, key jou
 		o.Lookup, o.RetryLookup, o.LookupPostponed = message.Line("lookup found nothing, but "+err.Error()), true, true
 		return o, false
 	}
-	return a.call(ctx, step, key), true
+	return a.call(ctx, step, window), true
 }

@@ -25,7 +25,7 @@ func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 		return a.runWorkflow(ctx)
 	}
 	defer a.returnPermit()
-	at := position{key: a.key, longestCall: a.handler.Timeout()}
+	at := position{keyWindow: a.keyWindow, longestCall: a.handler.Timeout()}
 	for i, step := range a.handler.Steps {
 		at.last = i == len(a.handler.Steps)-1
 		if d = a.runStep(ctx, step, at); d.Action != journal.Continue {
@@ -38,7 +38,7 @@ func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 // position describes a step's place in its handler. With it, runStep does not need the handler's list of steps.
 type position struct {
 	last        bool              // this is the last step, so its result is the task's result
-	key         journal.KeyWindow // the step's key window; outside a workflow, all steps share it
+	keyWindow   journal.KeyWindow // the step's key window; outside a workflow, all steps share it
 	longestCall time.Duration     // the longest call timeout, which must fit before the end of the key window
 	workflow    bool              // the step is in a workflow, whose next claim write stores the result
 }
@@ -61,17 +61,17 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	case polling:
 		o = a.poll(ctx, step)
 	case before.Pending.IfNotFound:
-		o, called = a.callIfNotFound(ctx, step, at.key)
+		o, called = a.callIfNotFound(ctx, step, at.keyWindow)
 	case before.Pending.CallStarted: // the call must not be repeated, so only a lookup can complete the step (worker/W5)
 		o = a.earlierCall(step)
 	case before.LostLastTry(step, a.handler.Retry, a.lease.Claim().Starts-1):
 		o = unknown(handler.Counted, "an attempt that was interrupted may have made the last call that the handler's number of attempts allows")
 	default:
-		o, called = a.call(ctx, step, at.key), true
+		o, called = a.call(ctx, step, at.keyWindow), true
 	}
 	d := a.decide(step, at, o)
 	if d.Outcome == handler.Unknown && called {
-		observe.Count(ctx, a.Counters.unknown, keyType.String(a.task.Type))
+		observe.Count(ctx, a.Counters.unknown, attrType.String(a.task.Type))
 	}
 	if d.LookUp {
 		d = a.decide(step, at, a.lookUp(ctx, step, o))
@@ -97,20 +97,20 @@ func (a *attempt) decide(step handler.Step, at position, o journal.Observation) 
 	current := a.lease.Claim()
 	return journal.Decide(&current.Journal, step, o, journal.Conditions{
 		Now: a.delivery.BrokerNow(), Deadline: a.deadline(&current).Add(message.ClockStep), NotAfter: a.task.NotAfter,
-		LastStep: at.last, Retry: a.handler.Retry, Key: at.key, LastCallLead: a.lastCallLead(at.longestCall),
+		LastStep: at.last, Retry: a.handler.Retry, Key: at.keyWindow, LastCallLead: a.lastCallLead(at.longestCall),
 		LostLeases: current.Starts - 1, Stopping: a.delivery.Stopping(), Random: rand.Float64(),
 	})
 }
 
 // call makes the step's downstream call, unless the task is held back (as by a pause) or authorise forbids the call.
-func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWindow) journal.Observation {
+func (a *attempt) call(ctx context.Context, step handler.Step, window journal.KeyWindow) journal.Observation {
 	if o, held := a.heldBack(ctx, step); held {
 		return o
 	}
 	if o, ready := a.prepare(ctx, step); !ready {
 		return o
 	}
-	if why := a.authorise(ctx, step, key); why != "" {
+	if why := a.authorise(ctx, step, window); why != "" {
 		return skipped(why)
 	}
 	o := a.invoke(ctx, step, claim.KindCall, step.Call)
@@ -139,7 +139,7 @@ func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Obs
 
 // authorise returns why the step must not be called now, or "". Every call needs a valid lease. For a non-idempotent
 // step, authorise first saves callStarted (worker/W1). An idempotent call must fit in its key window (worker/W2).
-func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.KeyWindow) string {
+func (a *attempt) authorise(ctx context.Context, step handler.Step, window journal.KeyWindow) string {
 	if why := a.checkAncestors(ctx); why != "" {
 		return why
 	}
@@ -158,7 +158,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.
 		return why
 	}
 	if step.Idempotent {
-		if step.HasKey() && key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
+		if step.HasKey() && window.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
 			return "the idempotency key may expire during the call"
 		}
 		return ""

@@ -19,17 +19,17 @@ import (
 
 // The attributes of spans and metrics. docs/reference/tracing.md lists them.
 const (
-	keyTask       = attribute.Key("oneeffect.task")
-	keyRun        = attribute.Key("oneeffect.run")
-	keyFence      = attribute.Key("oneeffect.fence")
-	keyOwner      = attribute.Key("oneeffect.owner")
-	keyVerdict    = attribute.Key("oneeffect.verdict")
-	keyClaim      = attribute.Key("oneeffect.claim")
-	keySettlement = attribute.Key("oneeffect.settlement")
-	keyReason     = attribute.Key("oneeffect.reason")
-	keyWait       = attribute.Key("oneeffect.wait_seconds")
-	keyType       = attribute.Key("oneeffect.task_type")
-	keyOutcome    = attribute.Key("oneeffect.outcome")
+	attrTask       = attribute.Key("oneeffect.task")
+	attrRun        = attribute.Key("oneeffect.run")
+	attrFence      = attribute.Key("oneeffect.fence")
+	attrOwner      = attribute.Key("oneeffect.owner")
+	attrVerdict    = attribute.Key("oneeffect.verdict")
+	attrClaim      = attribute.Key("oneeffect.claim")
+	attrSettlement = attribute.Key("oneeffect.settlement")
+	attrReason     = attribute.Key("oneeffect.reason")
+	attrWait       = attribute.Key("oneeffect.wait_seconds")
+	attrType       = attribute.Key("oneeffect.task_type")
+	attrOutcome    = attribute.Key("oneeffect.outcome")
 )
 
 // Counters are the worker's metrics. The zero value counts nothing.
@@ -59,12 +59,12 @@ func NewCounters(meter metric.Meter, taskTypes ...string) (Counters, error) {
 		verdicts = append(verdicts, kind.String())
 	}
 	for _, action := range []delivery.Action{delivery.Complete, delivery.Abandon, delivery.DeadLetter, delivery.ScheduleRetry, delivery.Leave} {
-		observe.Zero(c.deliveries, keyVerdict, append(verdicts, "not taken"), keySettlement.String(action.String()))
+		observe.Zero(c.deliveries, attrVerdict, append(verdicts, "not taken"), attrSettlement.String(action.String()))
 	}
-	observe.Zero(c.claims, keyOutcome, append(verdicts, "takeover", "fenced"))
-	observe.Zero(c.renewals, keyOutcome, []string{"renewed", "failed"})
-	observe.Zero(c.unknown, keyType, taskTypes)
-	observe.Zero(c.panics, keyType, taskTypes)
+	observe.Zero(c.claims, attrOutcome, append(verdicts, "takeover", "fenced"))
+	observe.Zero(c.renewals, attrOutcome, []string{"renewed", "failed"})
+	observe.Zero(c.unknown, attrType, taskTypes)
+	observe.Zero(c.panics, attrType, taskTypes)
 	return c, nil
 }
 
@@ -74,18 +74,18 @@ func (c Counters) Renewed(ctx context.Context, _ string, err error) {
 	if err != nil {
 		outcome = "failed"
 	}
-	observe.Count(ctx, c.renewals, keyOutcome.String(outcome))
+	observe.Count(ctx, c.renewals, attrOutcome.String(outcome))
 }
 
 // Fenced counts a write that was rejected because another worker had taken over the claim. claim.Manager calls it.
 func (c Counters) Fenced(ctx context.Context) {
-	observe.Count(ctx, c.claims, keyOutcome.String("fenced"))
+	observe.Count(ctx, c.claims, attrOutcome.String("fenced"))
 }
 
 // traceTask adds the task's id, run and type to the delivery's span.
 func (a *attempt) traceTask(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.SetAttributes(keyTask.String(a.task.ExecutionID), keyRun.Int(a.task.Run), keyType.String(a.task.Type))
+		span.SetAttributes(attrTask.String(a.task.ExecutionID), attrRun.Int(a.task.Run), attrType.String(a.task.Type))
 	}
 }
 
@@ -105,12 +105,12 @@ func (a *attempt) reportClaim(ctx context.Context, state claim.State, err error)
 	} else if state.Kind == claim.Acquired && previous.End == claim.EndExpired {
 		outcome, a.tookOver = "takeover", true
 	}
-	observe.Count(ctx, a.Counters.claims, keyOutcome.String(outcome))
+	observe.Count(ctx, a.Counters.claims, attrOutcome.String(outcome))
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
 	}
-	span.SetAttributes(keyClaim.String(outcome), keyFence.Int64(state.Claim.Fence), keyOwner.String(state.Claim.Owner))
+	span.SetAttributes(attrClaim.String(outcome), attrFence.Int64(state.Claim.Fence), attrOwner.String(state.Claim.Owner))
 	observe.Link(ctx, previous.Trace)
 }
 
@@ -120,18 +120,18 @@ func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s deli
 	if err != nil {
 		verdict = "error"
 	}
-	observe.Count(ctx, a.Counters.deliveries, keyVerdict.String(verdict), keySettlement.String(s.Action.String()))
+	observe.Count(ctx, a.Counters.deliveries, attrVerdict.String(verdict), attrSettlement.String(s.Action.String()))
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
 	}
-	span.SetAttributes(keyVerdict.String(verdict), keyFence.Int64(state.Claim.Fence), keySettlement.String(s.Action.String()))
+	span.SetAttributes(attrVerdict.String(verdict), attrFence.Int64(state.Claim.Fence), attrSettlement.String(s.Action.String()))
 	if s.Action == delivery.ScheduleRetry {
-		span.SetAttributes(keyWait.Float64(s.Delay.Seconds()))
+		span.SetAttributes(attrWait.Float64(s.Delay.Seconds()))
 	}
 	observe.RecordError(span, err)
 	if err == nil && state.Kind == claim.Failed {
-		span.SetAttributes(keyReason.String(state.Claim.Failure.Reason))
+		span.SetAttributes(attrReason.String(state.Claim.Failure.Reason))
 	}
 }
 
@@ -260,9 +260,9 @@ func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.
 	w.Log.LogAttrs(ctx, level, "message not processed",
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),
 		slog.String("reason", s.Reason), slog.String("description", description))
-	observe.Count(ctx, w.Counters.deliveries, keyVerdict.String("not taken"), keySettlement.String(s.Action.String()))
+	observe.Count(ctx, w.Counters.deliveries, attrVerdict.String("not taken"), attrSettlement.String(s.Action.String()))
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.SetAttributes(keyVerdict.String("not taken"), keySettlement.String(s.Action.String()), keyReason.String(s.Reason))
+		span.SetAttributes(attrVerdict.String("not taken"), attrSettlement.String(s.Action.String()), attrReason.String(s.Reason))
 	}
 }
 

@@ -21,11 +21,11 @@ import (
 
 // Worker runs tasks. Its fields must not change after the first delivery.
 type Worker struct {
-	Decode   func(context.Context, delivery.Delivery) (Task, error) // DecodeTask, or the decoder of an existing queue
-	Claims   *claim.Manager
-	Keys     *exclusive.Keys                                    // for tasks that exclude each other
-	Handlers map[string]*handler.Handler                        // by task type
-	Publish  func(ctx context.Context, m message.Message) error // nil: no events are published
+	Decode        func(context.Context, delivery.Delivery) (Task, error) // DecodeTask, or the decoder of an existing queue
+	Claims        *claim.Manager
+	ExclusiveKeys *exclusive.Keys                                    // for tasks that exclude each other
+	Handlers      map[string]*handler.Handler                        // by task type
+	Publish       func(ctx context.Context, m message.Message) error // nil: no events are published
 
 	// Middleware surrounds every call, poll and lookup. The first is the outermost.
 	Middleware []handler.Middleware
@@ -35,10 +35,10 @@ type Worker struct {
 	Format message.FormatGate
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
-	// IndexKey records a workflow's claim id under its message key, where the sender of a signal finds it (claim/C30).
-	IndexKey func(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
+	// IndexBusinessKey records a workflow's claim id under its message key, where the sender of a signal finds it (claim/C30).
+	IndexBusinessKey func(ctx context.Context, consumer, key string, entry claim.BusinessKeyEntry, retention time.Duration) error
 	// RecordConsumption decides which of several tasks with one type and key consumes a signal (claim/C31).
-	RecordConsumption func(ctx context.Context, task claim.KeyEntry, s journal.Signal) (claim.Consumption, error)
+	RecordConsumption func(ctx context.Context, task claim.BusinessKeyEntry, s journal.Signal) (claim.Consumption, error)
 	// SendChildren sends the first children, in one transfer, to the queue from which this worker receives its retries.
 	// It returns how many it has sent, which is at least one, or an error. Any of the others may have arrived too.
 	SendChildren func(ctx context.Context, children []delivery.Child) (sent int, err error)
@@ -118,8 +118,8 @@ type Task struct {
 
 	// Origin records what the claim's id was derived from, if it was derived from the message. A new claim stores it.
 	Origin *claim.Origin
-	// Key is set together with Origin. It is the whole business key, which Origin may shorten.
-	Key string
+	// BusinessKey is set together with Origin, which may shorten it.
+	BusinessKey string
 	// Body is the message's body, decompressed and unwrapped. It is set only if Origin is.
 	Body []byte
 	// Formers is set if an earlier release or configuration derived another id or payload from this message.

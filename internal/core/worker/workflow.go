@@ -65,7 +65,7 @@ func (f *flow) firstStep(ctx context.Context) claim.Handler {
 		step.AtLeastOnce && f.Format.Require(ctx, message.Format6, handler.AtLeastOnceFeature) != nil {
 		return claim.Handler{Plan: journal.NoStep()}
 	}
-	return claim.Handler{Plan: journal.NextStep(step, 0), Key: f.keyWindow(step), Timeout: step.Timeout}
+	return claim.Handler{Plan: journal.NextStep(step, 0), KeyWindow: f.windowOf(step), Timeout: step.Timeout}
 }
 
 // runWorkflow carries out the steps and waits that the workflow function requests, round after round. It returns the
@@ -158,9 +158,9 @@ func storable(step handler.Step) handler.Step {
 	return step
 }
 
-// keyWindow returns a step's key window, with the safety margin at its end in which no call may start. A short window
+// windowOf returns a step's key window, with the safety margin at its end in which no call may start. A short window
 // gets a smaller margin.
-func (f *flow) keyWindow(step handler.Step) journal.KeyWindow {
+func (f *flow) windowOf(step handler.Step) journal.KeyWindow {
 	if !step.HasKey() {
 		return journal.KeyWindow{}
 	}
@@ -169,11 +169,11 @@ func (f *flow) keyWindow(step handler.Step) journal.KeyWindow {
 
 // invalid returns why a step or compensation cannot be part of the workflow, or "".
 func (f *flow) invalid(step handler.Step) string {
-	switch key := f.keyWindow(step); {
+	switch window := f.windowOf(step); {
 	case f.names[step.Name]:
 		return fmt.Sprintf("the name %q is used twice, but it identifies one call and its idempotency key: in a loop, add the item's id to it", step.Name)
-	case key.Length > 0 && key.Usable() < max(step.Timeout, 2*time.Second):
-		return fmt.Sprintf("the key window of step %q, %v, leaves no time to retry a call of up to %v: lower its timeout, or declare it at most once", step.Name, key.Length, step.Timeout)
+	case window.Length > 0 && window.Usable() < max(step.Timeout, 2*time.Second):
+		return fmt.Sprintf("the key window of step %q, %v, leaves no time to retry a call of up to %v: lower its timeout, or declare it at most once", step.Name, window.Length, step.Timeout)
 	}
 	return ""
 }
@@ -219,7 +219,7 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 		}
 		return e, false, d
 	}
-	at := position{key: f.keyWindow(step), longestCall: step.Timeout, workflow: true}
+	at := position{keyWindow: f.windowOf(step), longestCall: step.Timeout, workflow: true}
 	if d := f.begin(ctx, step, plan, at); d.Action != journal.Continue {
 		return e, false, d
 	}
@@ -264,7 +264,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	switch same := pending && was.Name == is.Name && was.Kind == is.Kind && was.Digest == is.Digest && current.Plan.Idempotent == plan.Idempotent; {
 	case same && was.AtLeastOnce == is.AtLeastOnce:
 		f.lease.Stage(func(c *claim.Claim) {
-			c.ContinueStep(plan, at.key, step.Timeout)
+			c.ContinueStep(plan, at.keyWindow, step.Timeout)
 			c.Workflow.Later = step.Later
 		})
 		return proceed
@@ -277,7 +277,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	}
 	undoing := f.undoing
 	f.lease.Stage(func(c *claim.Claim) {
-		c.BeginStep(plan, at.key, step.Timeout, now)
+		c.BeginStep(plan, at.keyWindow, step.Timeout, now)
 		c.Workflow.Later, c.Workflow.Undoing = step.Later, cmp.Or(c.Workflow.Undoing, undoing)
 	})
 	if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {

@@ -107,10 +107,10 @@ func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 // only for a step that had no effect: a rejected or read-only one.
 func (f *flow) retract() {
 	step, now := f.newest, f.delivery.BrokerNow()
-	plan, key := journal.NextStep(step, 0), f.keyWindow(step)
+	plan, window := journal.NextStep(step, 0), f.windowOf(step)
 	f.lease.Stage(func(c *claim.Claim) {
 		c.Retract()
-		c.BeginStep(plan, key, step.Timeout, now)
+		c.BeginStep(plan, window, step.Timeout, now)
 	})
 }
 
@@ -120,7 +120,7 @@ func (f *flow) stopped(ctx context.Context, e workflow.Event) journal.Decision {
 		e.Report.Description = fmt.Sprintf("after step %q, %s", f.newest.Name, e.Report.Description)
 	}
 	if e.Stack != "" {
-		observe.Count(ctx, f.Counters.panics, keyType.String(f.task.Type))
+		observe.Count(ctx, f.Counters.panics, attrType.String(f.task.Type))
 		f.logStep(ctx, slog.LevelError, "handler panicked", f.newest.Name, slog.String("panic", e.Report.Description), slog.String("stack", e.Stack))
 	}
 	return f.stopWith(e.Reason, e.Report)

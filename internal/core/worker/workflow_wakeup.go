@@ -63,12 +63,12 @@ func (a *attempt) storeMessage(ctx context.Context, id string, retention time.Du
 	if err := a.StoreMessage(ctx, id, encoded, retention); err != nil {
 		return err
 	}
-	return a.indexKey(ctx, a.task.ExecutionID, retention)
+	return a.indexBusinessKey(ctx, a.task.ExecutionID, retention)
 }
 
-// indexKey lets the sender of a signal find the task's claim by its business key (claim/C30).
-func (a *attempt) indexKey(ctx context.Context, claimID string, retention time.Duration) error {
-	return a.IndexKey(ctx, a.task.Origin.Consumer, a.task.Key, claim.KeyEntry{TaskID: a.presentID, ClaimID: claimID}, retention)
+// indexBusinessKey lets the sender of a signal find the task's claim by its business key (claim/C30).
+func (a *attempt) indexBusinessKey(ctx context.Context, claimID string, retention time.Duration) error {
+	return a.IndexBusinessKey(ctx, a.task.Origin.Consumer, a.task.BusinessKey, claim.BusinessKeyEntry{TaskID: a.presentID, ClaimID: claimID}, retention)
 }
 
 // polls reports whether the workflow must poll its claim for a signal. That is necessary on an existing queue if

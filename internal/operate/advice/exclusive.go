@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/operate/operator"
@@ -62,7 +63,7 @@ func (p *plan) first(when Condition, do Action, args Args) {
 
 // blocksKey reports whether the task keeps its key, and does not continue without an operator.
 func (s Situation) blocksKey() bool {
-	return s.claim.KeepsKey() && !s.queued && (s.claim.BlocksKey() || s.Discarded || s.overdue || s.refusesDiscard())
+	return exclusive.KeepsKey(s.claim) && !s.queued && (exclusive.BlocksKey(s.claim) || s.Discarded || s.overdue || s.refusesDiscard())
 }
 
 func (s Situation) refusesDiscard() bool { return s.Letter != nil && !s.Offers.Discard }

@@ -21,13 +21,13 @@ func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.
 		states, _ = srv.cachedTypeStates(ctx)
 		fleet = srv.readFleet(ctx)
 	}
-	return srv.Orchestrator.ScheduleOf(s.Execution, fleet, states).DeadlineOf(c, orchestrator.StoreTime(s))
+	return srv.Orchestrator.DeadlinesOf(s.Execution, fleet, states).DeadlineOf(c, orchestrator.StoreTime(s))
 }
 
 // firstDeadline returns the deadline of a new execution. It uses only the cached worker registrations, so that a
 // submission costs no extra read.
 func (srv *Server) firstDeadline(s execution.Stored) time.Time {
-	return srv.Orchestrator.ScheduleOf(s.Execution, srv.fleetCache.last(""), typestate.States{}).DeadlineOf(nil, orchestrator.StoreTime(s))
+	return srv.Orchestrator.DeadlinesOf(s.Execution, srv.fleetCache.last(""), typestate.States{}).DeadlineOf(nil, orchestrator.StoreTime(s))
 }
 
 // readFleet returns the workers' registrations, or the last known ones if they cannot be read.

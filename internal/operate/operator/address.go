@@ -88,12 +88,12 @@ type locator struct {
 	cancelling  bool // the task is sought for a cancel, so it need not be a workflow
 
 	// The method survey sets the fields below, each time that it reads Cosmos DB.
-	present *claim.Stored    // the claim with presentID, or nil
-	entries []claim.KeyEntry // the workflows that the key index (see claim.KeyEntry) lists for to.Key
-	tasks   []Found          // the started tasks with the requested key and message type
-	others  []Found          // the other claims with that key
-	unknown bool             // a task that is not in tasks may be running with that key and type
-	scopes  []registry.Scope // what workers have recorded, if the search needed that
+	present *claim.Stored            // the claim with presentID, or nil
+	entries []claim.BusinessKeyEntry // the workflows that the key index (see claim.BusinessKeyEntry) lists for to.Key
+	tasks   []Found                  // the started tasks with the requested key and message type
+	others  []Found                  // the other claims with that key
+	unknown bool                     // a task that is not in tasks may be running with that key and type
+	scopes  []registry.Scope         // what workers have recorded, if the search needed that
 }
 
 func (o *Operator) locate(setup registry.Setup, to Address) *locator {

@@ -25,7 +25,7 @@ type FindStore interface {
 	Scopes(ctx context.Context) ([]registry.Scope, error)
 	// Claim returns message.ErrNotFound if no claim has the id.
 	Claim(ctx context.Context, id string) (claim.Stored, error)
-	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
+	KeyEntries(ctx context.Context, consumer, key string) ([]claim.BusinessKeyEntry, error)
 	ReceiptFinder
 }
 
@@ -44,7 +44,7 @@ type Found struct {
 // It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
 // messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope). If
 // that finds no task, or the workers have -type-from, it also reads the key index, which lists workflows by key (see
-// claim.KeyEntry). If a read fails, Find returns the error together with what the other reads found.
+// claim.BusinessKeyEntry). If a read fails, Find returns the error together with what the other reads found.
 //
 // Find also returns the task that FindRelative finds, under that task's own key.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
@@ -111,7 +111,7 @@ func findByKey(ctx context.Context, store FindStore, setups []registry.Setup, ke
 	return found, cmp.Or(errs...)
 }
 
-// appendIndexed appends the claims of the workflows that are indexed under key (see claim.KeyEntry), except those that
+// appendIndexed appends the claims of the workflows that are indexed under key (see claim.BusinessKeyEntry), except those that
 // are already in the slice.
 func appendIndexed(ctx context.Context, store FindStore, found []Found, consumer, key string) ([]Found, error) {
 	entries, err := store.KeyEntries(ctx, consumer, key)

@@ -16,7 +16,7 @@ import (
 // An address is the message type and key to which a signal is sent (see Address). A claim's id is derived from them.
 //
 // A former task is one that started before -type-from was set. That flag changes the message's type, so the task's
-// claim id can no longer be derived from its address. Instead, the key index (see claim.KeyEntry) maps the address to
+// claim id can no longer be derived from its address. Instead, the key index (see claim.BusinessKeyEntry) maps the address to
 // the claim. The entry is added by a worker that continues the task, or by a signal's sender that finds the task
 // (claim/C30). Several former tasks may have one address, if duplicates of a message had different types.
 
@@ -50,7 +50,7 @@ func (r surveyedRecords) Claim(ctx context.Context, id string) (claim.Stored, er
 		return claim.Stored{}, message.ErrNotFound
 	case id == l.presentID:
 		return *l.present, nil
-	case slices.ContainsFunc(l.entries, func(e claim.KeyEntry) bool { return e.ClaimID == id }):
+	case slices.ContainsFunc(l.entries, func(e claim.BusinessKeyEntry) bool { return e.ClaimID == id }):
 		return l.currentClaim(ctx, id)
 	}
 	return r.FindStore.Claim(ctx, id)
@@ -62,7 +62,7 @@ func (r surveyedRecords) Scopes(ctx context.Context) (_ []registry.Scope, err er
 	return r.locator.scopes, err
 }
 
-func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
+func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.BusinessKeyEntry, error) {
 	return r.locator.entries, nil
 }
 
@@ -110,16 +110,16 @@ func (l *locator) identify(ctx context.Context, found []Found) error {
 	return nil
 }
 
-// indexed reports whether the key index (see claim.KeyEntry) lists a claim under the requested key and message type.
+// indexed reports whether the key index (see claim.BusinessKeyEntry) lists a claim under the requested key and message type.
 func (l *locator) indexed(claimID string) bool {
-	return slices.Contains(l.entries, claim.KeyEntry{TaskID: l.presentID, ClaimID: claimID})
+	return slices.Contains(l.entries, claim.BusinessKeyEntry{TaskID: l.presentID, ClaimID: claimID})
 }
 
 // keepFindable lists in the key index those of the claims that have a former id.
 func (l *locator) keepFindable(ctx context.Context, claimIDs ...string) (err error) {
 	for _, id := range claimIDs {
 		if id != l.presentID && err == nil {
-			err = l.Claims.IndexKey(ctx, l.ConsumerName(), l.to.Key, claim.KeyEntry{TaskID: l.presentID, ClaimID: id}, claim.EarlyRetention)
+			err = l.Claims.IndexBusinessKey(ctx, l.ConsumerName(), l.to.Key, claim.BusinessKeyEntry{TaskID: l.presentID, ClaimID: id}, claim.EarlyRetention)
 		}
 	}
 	return err

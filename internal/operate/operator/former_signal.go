@@ -100,7 +100,7 @@ func isReceptive(task *claim.Stored) bool {
 }
 
 // prepare readies a task with a former claim id for the new signal s. It lists the task in the key index (see
-// claim.KeyEntry), and moves the placeholder claim's signals to the task, so that s cannot overtake them. It returns
+// claim.BusinessKeyEntry), and moves the placeholder claim's signals to the task, so that s cannot overtake them. It returns
 // the task's claim or, if a started task already has s, that task's claim.
 func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Signal) (none claim.Stored, _ error) {
 	if !l.indexed(task.ID) && !task.Stopped() {
@@ -140,7 +140,7 @@ func (l *locator) withdraw(ctx context.Context, s journal.Signal) error {
 
 // forward is called after s was stored in a placeholder claim, and returns the claim that has s now. It handles a race:
 // a worker that continues the task under a former id may have fetched the placeholder's signals just before s was
-// stored. That worker has already added the task to the key index (see claim.KeyEntry). So forward reads the index
+// stored. That worker has already added the task to the key index (see claim.BusinessKeyEntry). So forward reads the index
 // again and, if the task is there, moves s to it.
 func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
 	// If the task is running but was not identified, s may stay in the placeholder for a while. The caller's next
@@ -152,7 +152,7 @@ func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journ
 		}
 	}
 	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
-	if !slices.ContainsFunc(entries, func(e claim.KeyEntry) bool { return e.IsFormerOf(l.presentID) }) {
+	if !slices.ContainsFunc(entries, func(e claim.BusinessKeyEntry) bool { return e.IsFormerOf(l.presentID) }) {
 		return placeholder, err
 	}
 	task, err := l.find(ctx, s)

@@ -60,7 +60,7 @@ func (o *Operator) keyFreeAfterCancel(ctx context.Context, c claim.Claim) time.T
 // HolderOf returns the task that has c's exclusive key, or nil if c does not lack its key, or that is free. It reads the
 // key's item, because the holder that a waiter's claim names may have ended. Both of its reads may be outdated.
 func (o *Operator) HolderOf(ctx context.Context, c *claim.Claim) (*Holder, error) {
-	if !c.LacksKey() {
+	if !exclusive.LacksKey(c) {
 		return nil, nil
 	}
 	id, err := o.Records.KeyHolder(ctx, c.Exclusion.Key)

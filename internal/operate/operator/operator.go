@@ -73,9 +73,9 @@ type Claims interface {
 	// Message reads the message that a worker has stored for a waiting workflow.
 	Message(ctx context.Context, id string) ([]byte, error)
 	// KeyEntries reads the index entries that map a message's key to its claims, from the primary replica.
-	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
-	// IndexKey adds an entry to that index, which retains it for at least the given time.
-	IndexKey(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
+	KeyEntries(ctx context.Context, consumer, key string) ([]claim.BusinessKeyEntry, error)
+	// IndexBusinessKey adds an entry to that index, which retains it for at least the given time.
+	IndexBusinessKey(ctx context.Context, consumer, key string, entry claim.BusinessKeyEntry, retention time.Duration) error
 	// RequireFormat returns an error if the database's format version is lower than the required one. The error names
 	// the feature.
 	RequireFormat(ctx context.Context, required int, feature string) error

@@ -73,7 +73,7 @@ func rowOf(s claim.Stored) TaskRow {
 	if w := c.WaitingFor(); w != nil {
 		row.Waiting = w.Reason
 	}
-	if w := c.KeyWait(); w != nil {
+	if w := c.ExclusionWait(); w != nil {
 		row.Holder = w.Holder
 	}
 	if c.Failure != nil && (c.Status == claim.StatusFailed || c.Status == claim.StatusCancelled) {

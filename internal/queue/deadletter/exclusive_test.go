@@ -12,7 +12,7 @@ import (
 
 // Only the dead letter of a task that keeps its exclusive key must stay (deadletter/O12).
 func TestCheckDiscard_RefusesTheHolderOfAKey(t *testing.T) {
-	holder, waiter := claim.Exclusion{Key: "k"}, claim.Exclusion{Key: "k", Wait: journal.KeyWait{Holder: "other"}}
+	holder, waiter := claim.Exclusion{Key: "k"}, claim.Exclusion{Key: "k", Wait: journal.ExclusionWait{Holder: "other"}}
 	for name, test := range map[string]struct {
 		exclusion claim.Exclusion
 		effect    string

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 )
 
 // A Decision is about one dead letter that an operator has looked at. An action on a selection is more careful: it
@@ -70,7 +71,7 @@ func (m Message) unwanted(s Scope, o ReplayOptions) error {
 func (m Message) CheckDiscard(s Scope) error {
 	const onlyByFailure = ", so they are discarded only if selected one by one or by their failure"
 	switch {
-	case m.Claim.KeepsKey() && m.CarriesTask():
+	case exclusive.KeepsKey(m.Claim) && m.CarriesTask():
 		return ErrKeepsKey
 	case s.Named, s.Filter.Discards(m.Verdict, m.NeedsCheck()):
 		return nil

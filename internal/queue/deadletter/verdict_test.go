@@ -35,7 +35,7 @@ func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) {
 		verdict, _ := judgeClaim(&c, now, "", "")
 		replay := claim.Request{
 			Replay:  claim.Replay{Run: 2},
-			Handler: claim.Handler{Plan: plan, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+			Handler: claim.Handler{Plan: plan, KeyWindow: journal.KeyWindow{Length: 24 * time.Hour}},
 			Source:  claim.TaskQueue, NotAfter: now.Add(time.Hour), Now: func() time.Time { return now },
 		}
 		if _, state, _ := claim.Acquire(&c, 0, replay, "worker", claim.Policy{MaxStarts: 8}); verdict != test.want || state.Kind != test.replay {

@@ -38,7 +38,7 @@ func (c *Consumer) decodeChild(d delivery.Delivery) (worker.Task, error) {
 	}
 	t := worker.Task{
 		Task:   message.Task{ExecutionID: id, Type: d.Subject, Payload: payload, Deadline: notAfter, NotAfter: notAfter},
-		Source: claim.ExistingQueue, Fingerprint: fingerprint, Key: key, Advice: childAdvice, Body: d.Body,
+		Source: claim.ExistingQueue, Fingerprint: fingerprint, BusinessKey: key, Advice: childAdvice, Body: d.Body,
 		Origin: &claim.Origin{Consumer: c.options.Consumer, Type: d.Subject, Key: Storable(key), MessageID: id, TypeFrom: true},
 	}
 	err = c.readReplay(&t, d, payload)

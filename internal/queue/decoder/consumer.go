@@ -210,7 +210,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		Fingerprint: fingerprint,
 		Digits:      digits,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: Storable(m.messageType), Key: Storable(key), MessageID: Storable(d.OriginalID), TypeFrom: c.options.TypeFrom != ""},
-		Key:         key,
+		BusinessKey: key,
 		Formers:     formers,
 		Advice:      advice,
 		Body:        m.d.Body,

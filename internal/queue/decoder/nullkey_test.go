@@ -31,8 +31,8 @@ func TestNullKey_WarnsOnceAMinuteAndKeepsTheKey(t *testing.T) {
 		c := consumer(t, Options{Format: FormatJSON, Key: topUpKey}, "Placed")
 		c.Log = slog.New(slog.NewTextHandler(&log, nil))
 		for range 3 {
-			if task, err := c.Decode(t.Context(), topUp(nil)); err != nil || task.Key != "secret-null" {
-				t.Errorf("got the key %q, %v", task.Key, err)
+			if task, err := c.Decode(t.Context(), topUp(nil)); err != nil || task.BusinessKey != "secret-null" {
+				t.Errorf("got the key %q, %v", task.BusinessKey, err)
 			}
 			time.Sleep(40 * time.Second)
 		}

@@ -44,7 +44,7 @@ func (c *Consumer) decodeStart(d delivery.Delivery) (worker.Task, error) {
 	}
 	t := worker.Task{
 		Task:   message.Task{ExecutionID: id, Type: name, Payload: payload, Deadline: notAfter, NotAfter: notAfter},
-		Source: claim.ExistingQueue, Fingerprint: fingerprint, Key: key, Formers: formers.Hook(), Advice: advice, Body: d.Body, Queued: true,
+		Source: claim.ExistingQueue, Fingerprint: fingerprint, BusinessKey: key, Formers: formers.Hook(), Advice: advice, Body: d.Body, Queued: true,
 		Origin: &claim.Origin{Consumer: c.options.Consumer, Type: Storable(messageType), Key: Storable(key), MessageID: Storable(d.OriginalID), TypeFrom: c.options.TypeFrom != ""},
 	}
 	err = c.readReplay(&t, d, payload)

@@ -99,8 +99,8 @@ func (a adoption) chooseID(ctx context.Context, read func(context.Context, strin
 		// present id's claim below. In the other order, a signal that is stored between the read and the write would be
 		// missed.
 		if h := a.Handlers[t.Type]; own && h != nil && h.Workflow != nil {
-			entry := claim.KeyEntry{TaskID: t.ExecutionID, ClaimID: former.ID}
-			if err := a.IndexKey(ctx, t.Origin.Consumer, t.Key, entry, claim.EarlyRetention); err != nil {
+			entry := claim.BusinessKeyEntry{TaskID: t.ExecutionID, ClaimID: former.ID}
+			if err := a.IndexBusinessKey(ctx, t.Origin.Consumer, t.BusinessKey, entry, claim.EarlyRetention); err != nil {
 				return false, err
 			}
 		}

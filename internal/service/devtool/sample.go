@@ -133,7 +133,7 @@ func (p *project) decodeSample(ctx context.Context, s sample) (string, error) {
 	if err := json.Unmarshal(task.Payload, new(customer)); err != nil && p.Format != decoder.FormatRaw {
 		return "", fmt.Errorf("its payload does not fit the type customer in handler.go: %w", err)
 	}
-	return task.Key, nil
+	return task.BusinessKey, nil
 }
 
 // SendArguments returns the arguments with which "oneeffect send" sends the sample, for a POSIX shell.

@@ -201,8 +201,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Format:     s.conns.Cosmos.RequireCachedFormat,
 		Peers:      s.peers.lookUp,
 
-		StoreMessage: s.conns.Cosmos.Claims().StoreMessage,
-		IndexKey:     s.conns.Cosmos.Claims().IndexKey,
+		StoreMessage:     s.conns.Cosmos.Claims().StoreMessage,
+		IndexBusinessKey: s.conns.Cosmos.Claims().IndexBusinessKey,
 
 		RecordConsumption: s.conns.Cosmos.Claims().RecordConsumption,
 
@@ -215,7 +215,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}
-	w.Keys = &exclusive.Keys{Store: s.conns.Cosmos.ExclusiveKeys(), Claims: w.Claims}
+	w.ExclusiveKeys = &exclusive.Keys{Store: s.conns.Cosmos.ExclusiveKeys(), Claims: w.Claims}
 	return w
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/operate/advice"
 	"oneeffect/internal/operate/operator"
 	"oneeffect/internal/queue/deadletter"
@@ -83,7 +84,7 @@ func (l *letters) discardOverdue(ctx context.Context, op *operator.Operator, run
 		op.Warn(fmt.Sprintf("no overdue claim matches: a claim whose message is gone can be discarded %.0f minutes after it was due", claim.OverdueAfter.Minutes()))
 	}
 	for _, v := range views {
-		if v.found.KeepsKey() && v.Parent == "" { // after a discard, a parent sends its child again
+		if exclusive.KeepsKey(v.found) && v.Parent == "" { // after a discard, a parent sends its child again
 			return command.Failed(fmt.Errorf("cannot discard overdue claim %s: %w", v.Claim, deadletter.ErrKeepsKey), "to see what can be done: "+commandLine("get", []string{v.Claim}, l.flags()))
 		}
 		if !l.dryRun {

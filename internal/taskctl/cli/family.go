@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/operate/operator"
 	"oneeffect/internal/taskctl/command"
@@ -15,7 +16,7 @@ import (
 
 // readFamily reads the parent and children of a task, and the holder of its key, if it has any.
 func (s claimSource) readFamily(ctx context.Context, c *claim.Claim) operator.Family {
-	if c.Parent == nil && c.Children.Total == 0 && !c.LacksKey() {
+	if c.Parent == nil && c.Children.Total == 0 && !exclusive.LacksKey(c) {
 		return operator.Family{}
 	}
 	op := operator.Operator{Source: s.operator.Source, Fleet: s.operator.Fleet, Consumer: c.Origin.Consumer, Claims: s.db.Claims(), Records: s.db.Finder()}
@@ -25,7 +26,7 @@ func (s claimSource) readFamily(ctx context.Context, c *claim.Claim) operator.Fa
 // currentCause returns the description of a wait. The holder that a claim names may have passed its key on.
 func currentCause(w *claim.Waiting, f operator.Family) string {
 	if w.Reason == claim.WaitExclusive && f.Holder != nil {
-		return claim.DescribeKeyWait(f.Holder.Claim)
+		return claim.DescribeExclusionWait(f.Holder.Claim)
 	}
 	return w.Description
 }

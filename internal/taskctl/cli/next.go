@@ -11,6 +11,7 @@ import (
 	"oneeffect/client"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/operate/advice"
@@ -215,7 +216,7 @@ func (a *app) inspectMessages(ctx context.Context, s claimSource, stored claim.S
 	_, overdue := stored.Overdue(s.Circumstances)
 	// The message of a child or a start may have expired or lacked a handler, and its claim does not show that.
 	unstarted := c.Parent != nil && c.Fence == 1 || advice.WasStarted(c) && c.Fence == 0
-	blocking := c.KeepsKey() && c.Released && c.NotBefore.Before(s.Now) // its message may be a dead letter
+	blocking := exclusive.KeepsKey(c) && c.Released && c.NotBefore.Before(s.Now) // its message may be a dead letter
 	_, localStore := process.OnLoopback(a.Endpoint)
 	_, localBus := process.OnLoopback(a.BrokerHost())
 	// Service Bus defaults to the local emulator, which does not have the messages of a remote deployment.

@@ -26,8 +26,8 @@ func TestLastCall_PrecedesTheEndOfTheKeyWindowOfACallInDoubt(t *testing.T) {
 		b.script(timedOut)
 		b.deliverTask(t.Context(), task, 1)
 		last, a := lastCall(start.Add(message.TaskLifetime))
-		if a.key.Passed(start, last) || !a.key.Passed(start, last.Add(10*time.Minute)) {
-			t.Errorf("the last call is due after %v, in a window of %+v", last.Sub(start), a.key)
+		if a.keyWindow.Passed(start, last) || !a.keyWindow.Passed(start, last.Add(10*time.Minute)) {
+			t.Errorf("the last call is due after %v, in a window of %+v", last.Sub(start), a.keyWindow)
 		}
 		if _, a := lastCall(start); a.preview != nil {
 			t.Error("the claim was read long before the key could expire")
