@@ -135,6 +135,8 @@ func (c *startCall) KeyEntries(context.Context, string, string) ([]claim.Busines
 
 type startRecords struct{ noRecords }
 
+func (startRecords) LastScopes() []registry.Scope { return nil }
+
 func (startRecords) Circumstances(context.Context) (claim.Circumstances, error) {
 	return claim.Circumstances{Now: now}, nil
 }

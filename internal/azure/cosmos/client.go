@@ -67,6 +67,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"oneeffect/internal/azure/storeclock"
+	"oneeffect/internal/fleet/registry"
 )
 
 // Defaults of Options.
@@ -125,7 +126,8 @@ type Database struct {
 	transfers chan struct{} // a semaphore; see transferValue
 	traces    bool          // tracing is enabled
 
-	labelIndexSeen atomic.Pointer[time.Time] // see requireLabelIndex
+	labelIndexSeen atomic.Pointer[time.Time]        // see requireLabelIndex
+	lastScopes     atomic.Pointer[[]registry.Scope] // see Finder.LastScopes
 
 	mu           sync.Mutex // guards the rest; never held over I/O
 	current      connections

@@ -31,7 +31,18 @@ func (f Finder) scopeList() *listItem[registry.Scope] {
 // needed to derive a claim id or receipt key from a business key.
 func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
 	list, err := f.scopeList().read(ctx)
+	if err == nil {
+		f.d.lastScopes.Store(new(slices.Clone(list.entries)))
+	}
 	return list.entries, err
+}
+
+// LastScopes returns what Scopes returned last for this Database, or nil. The caller must not change the result.
+func (f Finder) LastScopes() []registry.Scope {
+	if last := f.d.lastScopes.Load(); last != nil {
+		return *last
+	}
+	return nil
 }
 
 // AddScopes adds to the stored list of scopes, which tools combine with a message's key to compute its claim id or

@@ -84,8 +84,9 @@ type locator struct {
 	to          Address
 	messageType string // the message type from which the workers' current settings derive the claim id
 	presentID   string
-	thorough    bool // search all running claims if no task is found by id; costly, so only for operators
-	cancelling  bool // the task is sought for a cancel, so it need not be a workflow
+	thorough    bool   // search all running claims if no task is found by id; costly, so only for operators
+	cancelling  bool   // the task is sought for a cancel, so it need not be a workflow
+	starting    string // the handler, if the task is sought for a start
 
 	// The method survey sets the fields below, each time that it reads Cosmos DB.
 	present *claim.Stored            // the claim with presentID, or nil
@@ -123,11 +124,23 @@ func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored
 
 // survey reads the claim with l.presentID into l.present, and collects in l.tasks the started tasks that have the
 // requested key and message type.
-func (l *locator) survey(ctx context.Context) (err error) {
+func (l *locator) survey(ctx context.Context) error {
 	if strings.TrimSpace(l.to.Key) == "" {
 		return l.reject("the key is empty: pass the key of the task's message")
 	}
 	l.present, l.entries, l.tasks, l.others, l.unknown = nil, nil, nil, nil, false
+	read := l.surveyInOrder
+	if l.starting != "" {
+		read = l.surveyForStart
+	}
+	if err := read(ctx); err != nil {
+		return err
+	}
+	return l.useFullKey(ctx)
+}
+
+// surveyInOrder is the part of survey that reads Cosmos DB, for anything but a start.
+func (l *locator) surveyInOrder(ctx context.Context) (err error) {
 	// Without -type-from, one read may be enough: if a task has started under the present id, no other task matches.
 	if l.setup.TypeFrom == "" {
 		switch present, err := l.Claims.Record(l.presentID).Read(ctx); {
@@ -141,16 +154,17 @@ func (l *locator) survey(ctx context.Context) (err error) {
 	if l.present, err = l.manager().StoredOnPrimary(ctx, l.presentID); err != nil {
 		return err
 	}
-	if l.present == nil && l.messageType == "" && l.setup.TypeFrom != decoder.NoType {
+	if l.lacksMessageType() {
 		if err := l.checkUntyped(ctx); err != nil {
 			return err
 		}
 	}
-	err = l.collectTasks(ctx)
-	if err != nil {
-		return err
-	}
-	return l.useFullKey(ctx)
+	return l.collectTasks(ctx)
+}
+
+// lacksMessageType reports whether the caller may have forgotten the message type.
+func (l *locator) lacksMessageType() bool {
+	return l.present == nil && l.messageType == "" && l.setup.TypeFrom != decoder.NoType
 }
 
 // useFullKey handles a caller that passed only an event's id, although the full key is "SOURCE ID" or "TOPIC ID". If

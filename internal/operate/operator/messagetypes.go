@@ -51,8 +51,16 @@ func (l *locator) selects(messageType string, handlers ...string) bool {
 // that, or workers have recorded no other kind of message.
 func (l *locator) checkUntyped(ctx context.Context) error {
 	types, err := l.MessageTypes(ctx, l.setup)
-	if err != nil || l.setup.TypeFrom == "" && (l.to.Untyped || slices.Equal(types, []string{""})) {
+	if err != nil {
 		return err
+	}
+	return l.checkUntypedAmong(types)
+}
+
+// checkUntypedAmong is checkUntyped for a caller that has the result of MessageTypes.
+func (l *locator) checkUntypedAmong(types []string) error {
+	if l.setup.TypeFrom == "" && (l.to.Untyped || slices.Equal(types, []string{""})) {
+		return nil
 	}
 	return l.requireType(types)
 }

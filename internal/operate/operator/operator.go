@@ -87,6 +87,8 @@ type Records interface {
 	ChildFinder
 	RecentStore
 	delivery.Bookmarks
+	// LastScopes returns what Scopes returned last, or nil. It does no I/O.
+	LastScopes() []registry.Scope
 	// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that
 	// dead letter. It returns the stored digest.
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)

@@ -151,6 +151,7 @@ func (l *locator) taskToStart(ctx context.Context, r StartRequest) (*claim.Store
 	case child != "":
 		return nil, rejectStart("the key belongs to a child, which only its parent starts: choose another key")
 	}
+	l.starting = r.Type
 	id, err := l.claimToRead(ctx)
 	if e, rejected := errors.AsType[CancelError](err); rejected && e.ClaimIDs != nil { // that may change when those tasks end
 		return nil, fmt.Errorf("%w: %w", ErrStartLater, errors.Unwrap(e.Err))
