@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // continuation is the content of a query's continuation token. It is opaque to clients and valid only for the
@@ -46,6 +48,33 @@ func (c continuation) token() string {
 	return base64.StdEncoding.EncodeToString(appendValue(nil, o))
 }
 
+// unlimitedToken is the length of a query's continuation token if the client sets no limit. Azure adds the state of its
+// index lookup to a token, and this length has been reported (Azure/azure-cosmos-dotnet-v3, issue 5080).
+const unlimitedToken = 12_150
+
+// sizedToken returns the token for a query over items. limitKB is the request's limit, or "". Without one, the token
+// is padded, so that a client that cannot send a long token fails here as it would on a large container.
+func (c continuation) sizedToken(limitKB string) (string, *failure) {
+	token := c.token()
+	if limitKB == "" {
+		if token == "" || len(token) >= unlimitedToken {
+			return token, nil
+		}
+		return token + strings.Repeat(tokenPadding, unlimitedToken-len(token)), nil
+	}
+	limit, err := strconv.ParseUint(limitKB, 10, 31)
+	if err != nil {
+		return "", badRequest("x-ms-documentdb-responsecontinuationtokenlimitinkb %q is not a number of kilobytes.", limitKB)
+	}
+	if uint64(len(token)) > limit<<10 {
+		return "", badRequest("The continuation token needs %d bytes, and its limit is %d KB: raise the limit.", len(token), limit)
+	}
+	return token, nil
+}
+
+// tokenPadding is not in the alphabet of base64.
+const tokenPadding = "."
+
 func parseContinuation(token, rid string, spec querySpec, key string) (continuation, *failure) {
 	hash := sha256.New()
 	for _, part := range []string{rid, spec.bound(), key} {
@@ -60,6 +89,9 @@ func parseContinuation(token, rid string, spec querySpec, key string) (continuat
 		return at, nil
 	}
 	invalid := badRequest("The continuation token is invalid, or belongs to another query or container.")
+	if len(token) == unlimitedToken { // a token that has been cut short keeps its padding, and is invalid
+		token = strings.TrimRight(token, tokenPadding)
+	}
 	text, err := base64.StdEncoding.DecodeString(token)
 	if err != nil {
 		return at, invalid

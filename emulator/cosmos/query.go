@@ -151,9 +151,13 @@ func (s *Server) serveQuery(c *call) reply {
 	if !page.next.more && k.across != nil && at.within != nil && at.within.Max < hashSpace {
 		page.next = continuation{bound: at.bound, more: true, within: rangeAt(k.across, at.within.Max)}
 	}
+	token, f := page.next.sizedToken(c.header("X-Ms-Documentdb-Responsecontinuationtokenlimitinkb"))
+	if f != nil {
+		return s.record(c, reply{failure: f, session: k.session})
+	}
 	rep := reply{
 		status: http.StatusOK, body: feedText(k.rid, "Documents", page.results), session: k.session,
-		continuation: page.next.token(), extra: map[string]string{"x-ms-item-count": strconv.Itoa(len(page.results))},
+		continuation: token, extra: map[string]string{"x-ms-item-count": strconv.Itoa(len(page.results))},
 	}
 	rep.charge, rep.examined = s.queryCharge(page), page.examined
 	if isTrue(c.header("X-Ms-Documentdb-Populatequerymetrics")) {

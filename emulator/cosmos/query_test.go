@@ -437,6 +437,41 @@ func TestQuery_ContinuationSurvivesWrites(t *testing.T) {
 	}
 }
 
+func TestQuery_TokenIsLongUnlessLimited(t *testing.T) {
+	c := newWorld(t).container("items", "/pk")
+	fill(t, c, 1, 5)
+	const sql = "SELECT VALUE c.id FROM c"
+	for limit, want := range map[int32]struct{ least, most int }{0: {12_000, 16 << 10}, 1: {1, 1 << 10}} {
+		o := azcosmos.QueryOptions{PageSizeHint: 3, ResponseContinuationTokenLimitInKB: limit}
+		token := *must2(c.NewQueryItemsPager(sql, pk("1"), &o).NextPage(t.Context()))(t).ContinuationToken
+		if len(token) < want.least || len(token) > want.most {
+			t.Errorf("with a limit of %d KB, the token has %d characters, want %+v", limit, len(token), want)
+		}
+		// The next page may have another limit, as after an upgrade of the client.
+		rest, _, err := query(t, c, sql, pk("1"), &azcosmos.QueryOptions{ContinuationToken: &token, ResponseContinuationTokenLimitInKB: 1 - limit})
+		if err != nil || len(rest) != 2 {
+			t.Errorf("with a limit of %d KB, the token leads to %v, %v, want two items", limit, rest, err)
+		}
+		if _, _, err := query(t, c, sql, pk("1"), &azcosmos.QueryOptions{ContinuationToken: new(token[:len(token)/2])}); status(err) != 400 {
+			t.Errorf("with a limit of %d KB, half a token: %v, want 400", limit, err)
+		}
+	}
+}
+
+func TestQuery_RejectsALimitThatTheTokenExceeds(t *testing.T) {
+	c := newWorld(t).container("items", "/pk")
+	for _, id := range []string{"a", "b"} {
+		must2(c.CreateItem(t.Context(), pk("1"), fmt.Appendf(nil, `{"id":%q,"pk":"1","name":%q}`, id, strings.Repeat(id, 1<<10)), nil))(t)
+	}
+	const sql = "SELECT VALUE c.id FROM c ORDER BY c.name" // the token has the last sort key
+	if _, _, err := query(t, c, sql, pk("1"), &azcosmos.QueryOptions{PageSizeHint: 1, ResponseContinuationTokenLimitInKB: 1}); status(err) != 400 {
+		t.Errorf("1 KB: %v, want 400", err)
+	}
+	if ids, _, err := query(t, c, sql, pk("1"), &azcosmos.QueryOptions{PageSizeHint: 1, ResponseContinuationTokenLimitInKB: 2}); err != nil || len(ids) != 2 {
+		t.Errorf("2 KB: %v, %v, want both items", ids, err)
+	}
+}
+
 func TestItem_ReadMany(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("items", "/pk")

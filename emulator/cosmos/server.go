@@ -216,7 +216,7 @@ func (s *Server) consistency(c *call) string {
 }
 
 // supported rejects an invalid consistency level and headers for unimplemented features. Headers that are
-// only hints (priority, caching, continuation size) are ignored.
+// only hints (priority, caching) are ignored.
 func (s *Server) supported(c *call) *failure {
 	if level := c.header("X-Ms-Consistency-Level"); level != "" {
 		asked := slices.Index(consistencyLevels, level)

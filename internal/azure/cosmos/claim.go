@@ -11,6 +11,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
 )
@@ -186,7 +187,7 @@ func (s *ClaimStore) CreatedBy(ctx context.Context, messageIDs []string) (map[st
 		options := &azcosmos.QueryOptions{QueryParameters: []azcosmos.QueryParameter{{Name: "@ids", Value: ids}}}
 		for more := true; more; more = options.ContinuationToken != nil {
 			err := s.d.onItems(ctx, &operation{name: "search claims by message id"}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-				page, err := items.NewQueryItemsPager(queryCreatedBy, azcosmos.NewPartitionKey(), options).NextPage(ctx)
+				page, err := paging.Query(items, queryCreatedBy, azcosmos.NewPartitionKey(), options).NextPage(ctx)
 				if err != nil {
 					return err
 				}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/core/claim"
 )
 
@@ -135,7 +136,7 @@ func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidat
 // claimsPage reads one page of a query and advances the continuation token.
 func (f Finder) claimsPage(ctx context.Context, o *operation, query string, options *azcosmos.QueryOptions) (claims []claim.Stored, err error) {
 	err = f.d.onItems(ctx, o, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		page, err := items.NewQueryItemsPager(query, azcosmos.NewPartitionKey(), options).NextPage(ctx)
+		page, err := paging.Query(items, query, azcosmos.NewPartitionKey(), options).NextPage(ctx)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
 )
@@ -120,7 +121,7 @@ func deleting(partition, id string, condition *azcore.ETag) request {
 // querying appends the rows of a query across partitions, until there are no more pages or it has limit rows.
 func querying[Row any](query string, options *azcosmos.QueryOptions, limit int, rows *[]Row) request {
 	return func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		for pages := items.NewQueryItemsPager(query, azcosmos.NewPartitionKey(), options); pages.More() && len(*rows) < limit; {
+		for pages := paging.Query(items, query, azcosmos.NewPartitionKey(), options); pages.More() && len(*rows) < limit; {
 			page, err := pages.NextPage(ctx)
 			if err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/azure/nullable"
+	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/wire"
 )
@@ -107,7 +108,8 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 // querySummaries reads one page of the executions that match a WHERE clause.
 func (s *ExecutionStore) querySummaries(ctx context.Context, o *operation, where string, parameters []azcosmos.QueryParameter, after string, limit int) (page []execution.Summary, next string, err error) {
 	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.NewQueryItemsPager(
+		response, err := paging.Query(
+			items,
 			"SELECT c.kind, c.executionId, c.type, c.status, c.run, c.createdAt, c.runAt, c.endedAt, c.failure, c.idleUntil, c._etag, c.key, [c.history[0]] AS history FROM c WHERE "+where,
 			azcosmos.NewPartitionKey(),
 			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: nullable.Of(after), QueryParameters: parameters, SessionToken: latestToken(ctx)},
@@ -134,7 +136,7 @@ func readKind[T any](ctx context.Context, r *executionRead, name, kind string) (
 	err := r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		return inSession(ctx, items, r.key(), r.id, func(token *string) error {
 			all = nil
-			pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
+			pages := paging.Query(items, "SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
 				PageSizeHint: pageSize, SessionToken: token,
 				QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: kind}},
 			})

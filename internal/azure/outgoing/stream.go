@@ -10,6 +10,8 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/azure/paging"
 )
 
 // Position is the place of an entry in its stream: the entries for one entity and session, which are sent in
@@ -121,7 +123,7 @@ func selectRows[Row any](ctx context.Context, d *Dispatcher, columns string, s s
 	for {
 		var page azcosmos.QueryItemsResponse
 		if err := d.onItems(ctx, func(ctx context.Context, items *azcosmos.ContainerClient) (err error) {
-			page, err = items.NewQueryItemsPager(query, azcosmos.NewPartitionKeyString(s.partitionKey), &o).NextPage(ctx)
+			page, err = paging.Query(items, query, azcosmos.NewPartitionKeyString(s.partitionKey), &o).NextPage(ctx)
 			return err
 		}); err != nil {
 			return nil, fmt.Errorf("read the unsent entries of a partition: %w", err)

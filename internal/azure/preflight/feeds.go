@@ -14,6 +14,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/go-json-experiment/json"
 
+	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/message"
 )
 
@@ -23,7 +24,7 @@ const replication = 2 * time.Second
 
 // rows returns the first few rows of a query.
 func (p *partition) rows(ctx context.Context, text string, key azcosmos.PartitionKey, o azcosmos.QueryOptions) (rows [][]byte, _ error) {
-	for pages := p.items.NewQueryItemsPager(text, key, &o); pages.More() && len(rows) < 3; {
+	for pages := paging.Query(p.items, text, key, &o); pages.More() && len(rows) < 3; {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, err

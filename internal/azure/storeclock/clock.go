@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect/internal/azure/paging"
 )
 
 // Clock estimates the time of a Cosmos DB account from the Date headers of its responses. The zero Clock starts with
@@ -47,7 +49,7 @@ func (c *Clock) Query(ctx context.Context, items *azcosmos.ContainerClient, quer
 		}
 		o.QueryParameters = parametersAt(now, parameters)
 		start := time.Now()
-		if page, err = items.NewQueryItemsPager(query, azcosmos.NewPartitionKey(), &o).NextPage(ctx); err != nil {
+		if page, err = paging.Query(items, query, azcosmos.NewPartitionKey(), &o).NextPage(ctx); err != nil {
 			return page, "", err
 		}
 		if c.correct(page.RawResponse.Header, sent, sent.Add(time.Since(start))) && cursor == "" && !repeated {
