@@ -171,6 +171,7 @@ func validSettings() []Settings {
 	for _, p := range []*Process{&fastRenewal.Worker.Process, &fastRenewal.Orchestrator.Process, &fastRenewal.Projector.Process} {
 		p.LockRenewal.Value = time.Second
 	}
+	fastRenewal.Worker.Renewal.Value = 20 * time.Second
 	return []Settings{Defaults(), official, unreconciled, fastRenewal}
 }
 

@@ -134,6 +134,9 @@ func (a expr) half() expr  { return a.divide(2, "half of ") }
 func (a expr) third() expr { return a.divide(3, "a third of ") }
 
 func (a expr) divide(n int64, text string) expr {
+	if a.operands > 1 {
+		a.formula, a.text = "("+a.formula+")", "("+a.text+")"
+	}
 	a.value /= n
 	a.formula += fmt.Sprintf("/%d", n)
 	a.text = text + a.text
@@ -152,6 +155,15 @@ func longer(a, b expr) expr {
 	both.value, both.raisedBy, both.loweredBy = larger.value, larger.raisedBy, larger.loweredBy
 	both.formula = "max(" + a.formula + ", " + b.formula + ")"
 	both.text = "the longer of " + a.text + " and " + b.text
+	return both
+}
+
+// shorter returns the minimum of two expressions.
+func shorter(a, b expr) expr {
+	both := combine(a, b)
+	both.value = min(a.value, b.value)
+	both.formula = "min(" + a.formula + ", " + b.formula + ")"
+	both.text = "(the shorter of " + a.text + " and " + b.text + ")"
 	return both
 }
 

@@ -38,8 +38,14 @@ func leaseConstraints() []Constraint {
 			c.advise()
 			c.atMost(t.store, t.renewal.half(), "a slow write delays the next renewal")
 		}},
-		{"H6", "A lease can be renewed before it expires. A call may therefore be longer than the lease.", func(c *check, t terms) {
+		{"H6", "A lease can be renewed before it expires, and leaves time to start a call. A call may be longer than the lease.", func(c *check, t terms) {
 			c.atMost(t.renewal.plus(t.store), t.usableLease(), "the lease expires before it is renewed")
+			// A worker starts a call only while the left side remains of its lease. Even a renewal leaves less than the
+			// right side, because the lease counts from before its write.
+			for _, h := range t.handlers {
+				needed := shorter(h.call, t.usableLease().half()).plus(t.store)
+				c.below(needed.adjustedBy(t.store, h.call), t.usableLease(), "the call can never start")
+			}
 		}},
 		{"H7", "A redelivered message can wait for a crashed worker's lease within one lock duration.", func(c *check, t terms) {
 			c.advise()

@@ -50,7 +50,9 @@ var oracle = map[string]func(Settings) bool{
 	},
 	"H5": func(s Settings) bool { return s.Worker.StoreTimeout.Value <= s.Worker.Renewal.Value/2 },
 	"H6": func(s Settings) bool {
-		return s.Worker.Renewal.Value+s.Worker.StoreTimeout.Value <= s.Worker.Lease.Value-s.Worker.OwnerMargin.Value
+		usable, write := s.Worker.Lease.Value-s.Worker.OwnerMargin.Value, s.Worker.StoreTimeout.Value
+		return s.Worker.Renewal.Value+write <= usable &&
+			everyHandler(s, func(h Handler) bool { return min(h.Call.Value, usable/2)+write < usable })
 	},
 	"H7": func(s Settings) bool {
 		w := s.Worker

@@ -45,7 +45,7 @@ type Timing struct {
 func (t Timing) Derive(handlers []Handler) Timing {
 	t.Lock = cmp.Or(t.Lock, MaxLock)
 	if t.Lease == 0 {
-		t.Lease = t.defaultLease()
+		t.Lease = t.defaultLease(handlers)
 	}
 	t = t.withLease(t.Lease)
 	t.ChallengerMargin = cmp.Or(t.ChallengerMargin, defaultChallengerMargin)
@@ -79,18 +79,18 @@ func (t Timing) Derive(handlers []Handler) Timing {
 //
 // Other durations that the operator has set may need a longer lease. The lease then grows, up to the lock duration,
 // until it survives one failed or slow renewal (constraints H4 and H5). If a lease of the lock duration would expire
-// before its first renewal (H6), the lease is MaxLock.
-func (t Timing) defaultLease() time.Duration {
+// before its first renewal, or leave no time to start a call (H6), the lease is MaxLock.
+func (t Timing) defaultLease(handlers []Handler) time.Duration {
 	lock := max(t.Lock.Truncate(time.Second), ShortLock)
 	if lock >= MaxLock {
 		return lock
 	}
 	for lease := lock - defaultChallengerMargin - ClockResolution; lease < lock; lease += time.Second {
-		if !t.withLease(lease).violates("H4", "H5") {
+		if !t.withLease(lease).violates(handlers, "H4", "H5") {
 			return lease
 		}
 	}
-	if t.withLease(lock).violates("H6") {
+	if t.withLease(lock).violates(handlers, "H6") {
 		return MaxLock
 	}
 	return lock
@@ -107,8 +107,8 @@ func (t Timing) withLease(lease time.Duration) Timing {
 }
 
 // violates reports whether t violates any of the constraints with the given IDs.
-func (t Timing) violates(ids ...string) bool {
-	violations, _ := Check(Settings{Worker: t.Worker()})
+func (t Timing) violates(handlers []Handler, ids ...string) bool {
+	violations, _ := Check(Settings{Worker: t.Worker(), Handlers: handlers})
 	return slices.ContainsFunc(violations, func(v Violation) bool { return slices.Contains(ids, v.ID) })
 }
 

@@ -104,6 +104,18 @@ func TestConfig_RejectsUnsafeTimingAndSuggestsValidValues(t *testing.T) {
 	}
 }
 
+func TestConfig_RejectsALeaseThatStartsNoCall(t *testing.T) {
+	args := []string{"-lease=4s", "-renewal=1s", "-store-timeout=2s"}
+	_, _, err := configure(t, withHandler(ordinary), args...)
+	wantError(t, err, "H6 & t request.timeout 20s & -store-timeout 2s & -lease 4s", "lower -store-timeout & raise -lease", "or use: ")
+
+	short := ordinary
+	short.Timeout = time.Second
+	if _, _, err := configure(t, withHandler(short), args...); err != nil {
+		t.Errorf("a call of one second fits into that lease: %v", err)
+	}
+}
+
 func TestConfig_WarnsAboutWastefulTiming(t *testing.T) {
 	for arg, want := range map[string]string{
 		"-renewal=141s":         "H4: 2 × -renewal 2m21s",
@@ -160,6 +172,8 @@ func TestConfig_LeaseFitsExplicitDurations(t *testing.T) {
 		"-lock=15s -owner-margin=7s":      {lease: 15 * time.Second, warns: true},
 		"-lock=1m -renewal=100s":          {lease: 5 * time.Minute, warns: true}, // falls back to release 0.1.0's default lease
 		"-lock=15s -owner-margin=10s":     {lease: 5 * time.Minute, warns: true},
+
+		"-lock=15s -renewal=1s -store-timeout=8s": {lease: 5 * time.Minute, warns: true}, // a lease of 15s would start no call
 	} {
 		s, log, err := configure(t, withHandler(ordinary), strings.Fields(args)...)
 		if err != nil {

@@ -169,3 +169,27 @@ func TestLease_SurvivesTheDocumentedOutage(t *testing.T) {
 		}
 	}
 }
+
+// Constraint H6 restates the worker's check before a call. So the longest -store-timeout that it accepts starts one.
+func TestLease_StartsACallWithTheLongestValidStoreTimeout(t *testing.T) {
+	for call, rejected := range map[time.Duration]time.Duration{time.Second: 3 * time.Second, time.Minute: 2 * time.Second} {
+		fixture.Run(t, fixture.Options{ServiceBus: fixture.Deployed(t)}, func(t *testing.T, f *fixture.Fixture) {
+			started := make(chan time.Time, 8)
+			h := slowShip(started, make(chan time.Time, 8))
+			h.Steps[0].Timeout, h.Steps[1].Timeout = call, call
+			services.StartWorker(f, "worker", func(c *workersvc.Config, deps *process.Deps) {
+				c.Handlers = []*handler.Handler{h}
+				c.Lease, c.OwnerMargin, c.Renewal, c.StoreLimit = 5*time.Second, time.Second, time.Second, rejected
+				if _, err := workersvc.New(*c, *deps); err == nil || !strings.Contains(err.Error(), "H6") {
+					t.Errorf("a call of %v with -store-timeout=%v: %v, want H6", call, rejected, err)
+				}
+				c.StoreLimit -= time.Millisecond
+			})
+			source{sendTo: message.Tasks}.send(f)
+			time.Sleep(time.Second)
+			if len(started) != 1 {
+				t.Errorf("a call of %v has not started:\n%s", call, f.Log)
+			}
+		})
+	}
+}
