@@ -32,8 +32,10 @@ func syncAccount(tasks *oneeffect.Worker) http.HandlerFunc {
 			w.WriteHeader(http.StatusAccepted)
 		case info.Status == oneeffect.StatusCompleted:
 			_, _ = w.Write(info.Result)
+		case info.Status == oneeffect.StatusFailed: // it may have been applied, and an operator may still replay it
+			http.Error(w, "the change needs an operator: do not send it under a new Idempotency-Key", http.StatusAccepted)
 		default:
-			http.Error(w, "the change has failed", http.StatusBadGateway)
+			http.Error(w, "the change is cancelled, but may have been applied: check the account before you send it again", http.StatusConflict)
 		}
 	}
 }
@@ -67,6 +69,19 @@ func ExampleWorker_Start() {
 	// POST /accounts/acme/seats
 	// 200 {"Count":5}
 	// 200 {"Count":5}
+}
+
+// The API rejects the task's first call. An operator may still replay the task, so the client must keep its key.
+func ExampleWorker_Start_failed() {
+	local := startLocal(ordersQueue("seats.sync"), http.NotFoundHandler(), registerSeats) // a worker on emulators
+	defer local.stop()
+
+	request, response := httptest.NewRequestWithContext(local.ctx, http.MethodPost, "/sync?account=acme", nil), httptest.NewRecorder()
+	request.Header.Set("Idempotency-Key", "change-17")
+	syncAccount(local.worker).ServeHTTP(response, request)
+	fmt.Println(response.Code, response.Body)
+	// Output:
+	// 202 the change needs an operator: do not send it under a new Idempotency-Key
 }
 
 func startAndWait(ctx context.Context, w *oneeffect.Worker, requestID, account string) (oneeffect.TaskInfo, error) {

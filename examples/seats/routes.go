@@ -25,6 +25,8 @@ type task struct {
 	Key       string           `json:"key"`
 	Type      string           `json:"type"`
 	Status    oneeffect.Status `json:"status"`
+	Effect    oneeffect.Effect `json:"effect,omitempty"`
+	Advice    string           `json:"advice,omitempty"`
 	Result    json.RawMessage  `json:"result,omitempty"`
 	UpdatedAt time.Time        `json:"updatedAt"`
 }
@@ -39,8 +41,9 @@ func routes(worker *oneeffect.Worker) http.Handler {
 	return http.TimeoutHandler(mux, 30*time.Second, "repeat the request")
 }
 
-// putChange starts a change under the client's id, and responds with its task: with 200 if that has ended within five
-// seconds, whatever its status, and otherwise with 202. The client repeats the request until it gets the 200.
+// putChange starts a change under the client's id, and responds with its task: with 200 if that has completed or
+// been cancelled within five seconds, and otherwise with 202. The client repeats the request until it gets the 200.
+// A failed task gets 202 too: it may have been applied, and an operator may still replay it.
 func (s service) putChange(w http.ResponseWriter, r *http.Request) {
 	account, id := r.PathValue("account"), r.PathValue("id")
 	if !validID.MatchString(account) || !validID.MatchString(id) {
@@ -63,7 +66,7 @@ func (s service) putChange(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 	defer cancel()
 	info, err := s.worker.Wait(ctx, ref)
-	if err != nil { // the task continues
+	if err != nil || info.Status == oneeffect.StatusFailed { // the outcome is still open
 		respond(w, http.StatusAccepted, taskOf(info))
 		return
 	}
@@ -94,7 +97,21 @@ func (s service) listTasks(w http.ResponseWriter, r *http.Request) {
 }
 
 func taskOf(info oneeffect.TaskInfo) task {
-	return task{Key: info.Ref.Key, Type: info.Type, Status: info.Status, Result: info.Result, UpdatedAt: info.UpdatedAt}
+	return task{
+		Key: info.Ref.Key, Type: info.Type, Status: info.Status, Effect: info.Effect, Advice: adviceFor(info),
+		Result: info.Result, UpdatedAt: info.UpdatedAt,
+	}
+}
+
+// adviceFor keeps a client from sending a change twice. Only a cancelled task without an effect is certainly not done.
+func adviceFor(info oneeffect.TaskInfo) string {
+	switch {
+	case info.Status == oneeffect.StatusFailed:
+		return "needs an operator, who may still apply it: do not send it under a new id"
+	case info.Status == oneeffect.StatusCancelled && info.Effect != oneeffect.EffectNone:
+		return "may have been applied: check the account before you send it under a new id"
+	}
+	return ""
 }
 
 func respond(w http.ResponseWriter, status int, body any) {

@@ -80,13 +80,48 @@ func TestPutChange_ReportsAChangeThatIsNotApplied(t *testing.T) {
 		if got := put(t, sys, "42", "c1", -11, http.StatusOK); string(got.Result) != `{"applied":false,"seats":10}` || len(sys.DeadLetters()) > 0 {
 			t.Errorf("too few seats: the result is %s, want a refusal without a dead letter", got.Result)
 		}
-		if got := put(t, sys, "unknown", "c1", 1, http.StatusOK); got.Status != oneeffect.StatusFailed || got.Result != nil {
-			t.Errorf("an unknown account: the task is %s with the result %s, want it to fail", got.Status, got.Result)
-		}
 		if f.Effects() != 0 {
 			t.Errorf("%d writes, want none", f.Effects())
 		}
 	})
+}
+
+// An operator may replay or resolve a failed change, so only a cancel gives the client its 200.
+func TestPutChange_KeepsAFailedChangeOpen(t *testing.T) {
+	for effect, responses := range map[oneeffect.Effect][]int{
+		oneeffect.EffectNone:    {http.StatusBadRequest},
+		oneeffect.EffectUnknown: {http.StatusInternalServerError, http.StatusBadRequest},
+	} {
+		f := newBilling()
+		o, writes := f.options(), 0
+		o.Downstream = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				f.routes().ServeHTTP(w, r)
+				return
+			}
+			w.WriteHeader(responses[min(writes, len(responses)-1)])
+			writes++
+		})
+		oneeffecttest.Run(t, o, func(t *testing.T, sys *oneeffecttest.System) {
+			put(t, sys, "42", "c1", 5, http.StatusAccepted)
+			sys.Drain()
+			failed := put(t, sys, "42", "c1", 5, http.StatusAccepted)
+			listed := request[taskList](t, sys, http.MethodGet, "/accounts/42/tasks", "", http.StatusOK).Tasks
+			for _, got := range []task{failed, listed[0]} {
+				if got.Status != oneeffect.StatusFailed || got.Effect != effect || got.Advice == "" || got.Result != nil {
+					t.Errorf("the task is %+v, want it failed with the effect %s, and advice", got, effect)
+				}
+			}
+
+			if err := sys.Worker().Cancel(t.Context(), oneeffect.Ref{Key: "42/c1", MessageType: "seats.change"}); err != nil {
+				t.Fatal(err)
+			}
+			got := put(t, sys, "42", "c1", 5, http.StatusOK)
+			if got.Status != oneeffect.StatusCancelled || got.Effect != effect || (got.Advice == "") != (effect == oneeffect.EffectNone) {
+				t.Errorf("the task is %+v, want it cancelled with the effect %s, and advice unless that is none", got, effect)
+			}
+		})
+	}
 }
 
 func TestPutChange_RejectsBadInput(t *testing.T) {
