@@ -35,6 +35,7 @@ var releases = []release{
 		},
 	},
 	{version: "0.6.0", commit: "3946bc4d", hasConsole: true, changed: regexp.MustCompile(namedMode), added: func(arm.Resource) bool { return false }},
+	{version: "0.7.0", commit: "29a8ff33", hasConsole: true, changed: regexp.MustCompile(`^$`), added: func(arm.Resource) bool { return false }},
 }
 
 // checkKept checks that a deployment of the release keeps each resource with its properties. That also finds a

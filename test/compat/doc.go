@@ -5,7 +5,8 @@
 //
 // Effects are counted at a downstream that also compares the key and body of every repeated call.
 //
-// For 0.1.0 (c56e1dc), 0.2.0 (c3542ac), 0.3.0 (5082a43), 0.4.0 (666cacf9), 0.5.0 (30e376bd) and 0.6.0 (3946bc4d):
+// For 0.1.0 (c56e1dc), 0.2.0 (c3542ac), 0.3.0 (5082a43), 0.4.0 (666cacf9), 0.5.0 (30e376bd), 0.6.0 (3946bc4d)
+// and 0.7.0 (29a8ff33):
 //
 //   - Stored executions in every state finish, with and without taskctl upgrade.
 //   - Old and new processes share a queue, and old ones finish what new ones started.
@@ -27,6 +28,11 @@
 //   - A released worker in a long call retains its lease while the current version sends signals and tries to take over.
 //   - taskctl has the same exit codes and JSON output, apart from added fields and the fields that hold prose.
 //   - oneeffect upgrade turns the release's project into a current one, and retains its parameters.
+//
+// Since 0.7.0:
+//
+//   - After an upgrade and after a rollback, a repeated start is the same task, a schedule runs each time once,
+//     an exclusive key stays with its holder, and a label finds the tasks of both versions.
 //
 // For one release:
 //

@@ -24,12 +24,14 @@ var enabled = flag.Bool("compat", false, "build the releases and test against th
 type version string
 
 var (
-	first, second, third, fourth, fifth, sixth, current version
-	passed, failed                                      atomic.Int64
+	first, second, third, fourth, fifth, sixth, seventh, current version
+	passed, failed                                               atomic.Int64
 )
 
 // history returns the releases in order, and then the current version.
-func history() []version { return []version{first, second, third, fourth, fifth, sixth, current} }
+func history() []version {
+	return []version{first, second, third, fourth, fifth, sixth, seventh, current}
+}
 
 // since returns the releases from oldest on.
 func since(oldest version) []version {
@@ -46,7 +48,7 @@ func (v version) next() version { return history()[slices.Index(history(), v)+1]
 
 // format returns the format version of a database that the release has created.
 func (v version) format() int {
-	return map[version]int{first: message.Format1, second: message.Format2, third: message.Format3, fourth: message.Format4, fifth: message.Format5, sixth: message.Format6}[v]
+	return map[version]int{first: message.Format1, second: message.Format2, third: message.Format3, fourth: message.Format4, fifth: message.Format5, sixth: message.Format6, seventh: message.Format7}[v]
 }
 
 func (v version) path(name string) string { return filepath.Join(string(v), name) }
@@ -124,7 +126,7 @@ func TestMain(m *testing.M) {
 }
 
 func locate() error {
-	for commit, v := range map[string]*version{released.First: &first, released.Second: &second, released.Third: &third, released.Fourth: &fourth, released.Fifth: &fifth, released.Sixth: &sixth} {
+	for commit, v := range map[string]*version{released.First: &first, released.Second: &second, released.Third: &third, released.Fourth: &fourth, released.Fifth: &fifth, released.Sixth: &sixth, released.Seventh: &seventh} {
 		dir, err := released.Build(context.Background(), commit)
 		if err != nil {
 			return err

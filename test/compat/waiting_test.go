@@ -14,8 +14,13 @@ import (
 // rolling upgrade, in which work passes between the versions in both directions.
 func bothWays(t *testing.T, test func(t *testing.T, release, from, to version)) {
 	t.Helper()
+	bothWaysSince(t, second, test)
+}
+
+func bothWaysSince(t *testing.T, oldest version, test func(t *testing.T, release, from, to version)) {
+	t.Helper()
 	parallel(t)
-	for _, release := range since(second) {
+	for _, release := range since(oldest) {
 		name := filepath.Base(string(release))
 		t.Run("upgrade from "+name, func(t *testing.T) { begin(t); test(t, release, release, current) })
 		t.Run("rollback to "+name, func(t *testing.T) { begin(t); test(t, release, current, release) })

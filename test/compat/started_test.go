@@ -1,0 +1,100 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/measure"
+)
+
+// accounts has an exclusive handler with a label, and one whose schedule lacks its minute.
+const accounts = `
+- type: seats
+  request: { url: "${API}/seats", timeout: 10s }
+  idempotency: { honoured: false }
+  result: /id
+  limits: { exclusive: '"account:" + .payload.account' }
+  labels: { account: .payload.account }
+- type: bill
+  schedule: { cron: "%d * * * *", missed: all }
+  request: { url: "${API}/bill", timeout: 10s, json: '{name: .payload.due}' }
+  idempotency: { honoured: false }
+  result: /id
+`
+
+func TestInProgress_StartsSchedulesKeysAndLabels(t *testing.T) {
+	bothWaysSince(t, seventh, testAccounts)
+}
+
+// One version leaves started tasks that are finished, queued, holding an exclusive key and waiting for it, and a
+// schedule that has run once. The other version repeats the starts, and takes over two hours later. No call is
+// idempotent, so any repeat shows.
+func testAccounts(t *testing.T, release, from, to version) {
+	s := newSystem(t)
+	due := time.Now().UTC().Add(30 * time.Minute).Truncate(time.Minute)
+	bill := func(hour time.Duration) string { return "bill/" + due.Add(hour*time.Hour).Format(time.RFC3339) }
+	s.handlers = fmt.Sprintf(accounts, due.Minute())
+	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
+	s.taskctl(release, "setup")
+	consume := func(v version) *measure.Server {
+		return s.launch(s.environment("worker"), v.bin("worker"), append(jobFlags, "-probes=", "-handlers="+tempFile(t, "handlers.yaml", s.handlers))...)
+	}
+	waits := func(c storedJob) bool { return c.Waiting.Reason == "exclusive" }
+
+	s.fail(map[string]int{"seats/holder": 500})
+	worker := consume(from)
+	s.eventually(func() (bool, string) {
+		got := s.tryTaskctl(from, nil, "schedules", "--queue=jobs", "--output=json")
+		return strings.Contains(got.stdout, `"bill"`), got.stdout + got.stderr
+	})
+	s.startSeats(from, "done", "42", false)
+	s.awaitJobs("COMPLETED", "seats/done")
+	s.stop(worker)
+	s.jump("1h")
+	worker = consume(from)
+	s.awaitJobs("COMPLETED", "bill/bill@"+due.Format(time.RFC3339))
+	s.startSeats(from, "holder", "42", false)
+	s.awaitLetter("holder")
+	s.startSeats(from, "waiter", "42", false)
+	s.awaitJob("seats/waiter", waits)
+	s.stop(worker)
+	s.startSeats(from, "queued", "43", false)
+
+	s.fail(nil)
+	s.jump("2h")
+	consume(to)
+	for name, account := range map[string]string{"done": "42", "holder": "42", "waiter": "42", "queued": "43"} {
+		s.startSeats(to, name, account, true)
+	}
+	s.startSeats(to, "later", "42", false)
+	s.awaitJob("seats/later", waits)
+	s.awaitJobs("COMPLETED", "seats/queued")
+	s.awaitCalls(bill(1), bill(2))
+	s.wantCalls(0, "seats/waiter", "seats/later")
+	s.taskctl(to, "resolve", "holder", "--queue=jobs", "--result-ref=x", "--reason=found")
+	s.awaitJobs("COMPLETED", "seats/waiter", "seats/later")
+	s.awaitEmpty("jobs")
+
+	s.wantCalls(1, "seats/done", "seats/holder", "seats/waiter", "seats/queued", "seats/later", bill(0), bill(1), bill(2))
+	s.wantCalls(0, bill(-1), bill(3))
+	listed := s.taskctl(to, "list", "--queue=jobs", "--label=account=42", "--all", "--output=json")
+	keys := slices.Compact(slices.Sorted(slices.Values(matches(`"key": ?"(\w+)"`, listed))))
+	if !slices.Equal(keys, []string{"done", "holder", "later", "waiter"}) {
+		t.Errorf("account 42 has the tasks %q: %s", keys, listed)
+	}
+}
+
+// startSeats starts a task with the taskctl of v, which must report whether the task existed.
+func (s *system) startSeats(v version, name, account string, repeated bool) {
+	s.t.Helper()
+	text := s.taskctl(v, "start", name, "seats", fmt.Sprintf(`{"name":%q,"account":%q}`, name, account), "--queue=jobs", "--output=json")
+	var got struct{ Repeated bool }
+	must(s.t, json.Unmarshal([]byte(text), &got))
+	if got.Repeated != repeated {
+		s.t.Errorf("the start of %s returns %s, want repeated to be %t", name, text, repeated)
+	}
+}
