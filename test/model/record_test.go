@@ -122,11 +122,15 @@ func (r record) claim() *claim.Claim {
 	if r.status == "" {
 		return nil
 	}
-	c := new(claim.Document{
+	c := &claim.Claim{
 		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], Nonce: names[r.writer],
-		LeaseSeconds: int(lease / time.Second), Keyed: r.idempotent, KeylessStep: r.nonIdempotentStep, Fingerprint: fingerprint,
-		CallStarted: r.callStarted, FirstCallAt: now, Starts: int(r.starts), Answered: int(r.failures), Released: r.released,
-	}.Claim())
+		LeaseSeconds: int(lease / time.Second), Fingerprint: fingerprint,
+		Starts: int(r.starts), Released: r.released,
+		Journal: journal.Journal{
+			Plan:    journal.Plan{Idempotent: r.idempotent, NonIdempotent: r.nonIdempotentStep},
+			Pending: journal.Pending{CallStarted: r.callStarted, FirstCallAt: now, Failures: int(r.failures)},
+		},
+	}
 	if r.keyExpired {
 		c.Pending.FirstCallAt = now.Add(-window)
 	}

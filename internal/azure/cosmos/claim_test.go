@@ -13,6 +13,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
 
@@ -44,12 +45,13 @@ func wantError(t *testing.T, err, want error) {
 
 func sample(id string) claim.Claim {
 	at := time.Date(2026, 11, 30, 17, 0, 0, 123456789, time.UTC)
-	return claim.Document{
+	return claim.Claim{
 		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: "worker-1/5f3a/77aa", Nonce: "91bd",
-		LeaseSeconds: 300, TaskType: "customer.create", Keyed: true, Fingerprint: "sha256:00",
-		FirstCallAt: at, Starts: 1, Attempts: []claim.Attempt{{Fence: 1, Owner: "worker-1/5f3a/77aa", At: at}},
+		LeaseSeconds: 300, TaskType: "customer.create", Fingerprint: "sha256:00",
+		Starts: 1, Attempts: []claim.Attempt{{Fence: 1, Owner: "worker-1/5f3a/77aa", At: at}},
 		TTL: 2592000, Version: 1,
-	}.Claim()
+		Journal: journal.Journal{Plan: journal.Plan{Idempotent: true}, Pending: journal.Pending{Unrecorded: 1, FirstCallAt: at}},
+	}
 }
 
 // A claim is read back as it was written, and a replace requires its current ETag (claim/C1, C4).

@@ -137,11 +137,15 @@ var decisions = []row{
 // written returns the claim that Acquire should write in this situation.
 func (s situation) written(a expectation) claim.Claim {
 	if a.writes == "first" {
-		return claim.Document{
+		return claim.Claim{
 			ID: "82f3", Status: claim.StatusInProgress, Run: s.run, Fence: 1, Owner: ours, LeaseSeconds: 300, TaskType: "customer.create",
-			Keyed: s.declaredKey, KeylessStep: s.declaredStep(), Fingerprint: "sha256:asked", FirstCallAt: requested, Starts: 1,
-			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: requested}}, TTL: 2592000, Version: 1, Plan: s.plan(), KeySeconds: 85500,
-		}.Claim()
+			Fingerprint: "sha256:asked", Starts: 1,
+			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: requested}}, TTL: 2592000, Version: 1, KeySeconds: 85500,
+			Journal: journal.Journal{
+				Plan:    journal.Plan{Idempotent: s.declaredKey, NonIdempotent: s.declaredStep(), Steps: s.plan()},
+				Pending: journal.Pending{Unrecorded: 1, FirstCallAt: requested},
+			},
+		}
 	}
 	c := *s.claim()
 	if a.writes == "" {

@@ -11,11 +11,12 @@ import (
 
 // held is a newly acquired claim of run 1, with an idempotent handler.
 func held(change ...func(*claim.Claim)) *claim.Claim {
-	c := new(claim.Document{
+	c := &claim.Claim{
 		ID: "82f3", Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: theirs, LeaseSeconds: 300, TaskType: "customer.create",
-		Keyed: true, Fingerprint: "sha256:asked", FirstCallAt: begun, Starts: 1,
+		Fingerprint: "sha256:asked", Starts: 1,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: theirs, At: begun}}, TTL: 2592000, Version: 1,
-	}.Claim())
+		Journal: journal.Journal{Plan: journal.Plan{Idempotent: true}, Pending: journal.Pending{Unrecorded: 1, FirstCallAt: begun}},
+	}
 	for _, f := range change {
 		f(c)
 	}

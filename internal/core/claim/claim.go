@@ -24,76 +24,162 @@ const (
 	StatusCancelled  Status = "CANCELLED"
 )
 
-// Claim is the state of one task. [Document] is its stored form, and explains each field in full.
+// Claim is the state of one task, as Cosmos DB stores it and taskctl prints it. Every release reads its JSON fields, so
+// their names and meanings never change. Workers write its times by the clock of Service Bus, unless a field states
+// otherwise.
+//
+// To store another field, declare it in its feature's group, here or in [journal.Journal], with a JSON name and
+// omitzero. Earlier releases preserve such a field, but do not update it. [Erase] removes it unless it lists it.
 type Claim struct {
 	// The task.
 
-	ID          string      // the execution's id, or an id derived from Origin
-	TaskType    string      // selects the handler
-	Fingerprint string      // a hash of the type and payload
-	Digits      string      // tells apart payloads that differ only in long numbers, which Fingerprint rounds
-	Origin      *Origin     // the values from which ID was derived; set only on an existing queue
-	Status      Status      // IN_PROGRESS until the run ends
-	Run         int         // the number of the current run, from 1; a replay starts the next
-	Repairs     []Repair    // an operator's replacements of the payload, oldest first; Fingerprint and Digits describe the newest
-	NextRepair  *NextRepair // the last repair that an operator has chosen on an existing queue; read it through PendingRepair
+	// ID is the execution's id or, on an existing queue, an id derived from Origin.
+	ID string `json:"id"`
+	// Status is IN_PROGRESS until the run ends. Released and Waiting tell whether a worker is running it.
+	Status Status `json:"status"`
+	// Run counts the task's runs from 1. A replay, a repair or a resolve with remaining steps starts another.
+	Run int `json:"run"`
+	// TaskType selects the handler.
+	TaskType string `json:"taskType"`
+	// Fingerprint is a hash of the task type and the current payload. It detects a key that is reused for another
+	// payload (C7). It is empty if a signal has created the claim, and the task's message has not arrived yet (C29).
+	Fingerprint string `json:"fingerprint"`
+	// Digits distinguishes payloads that differ only in long numbers, which Fingerprint rounds. See message.Digits.
+	Digits string `json:"digits,omitzero"`
 
-	FirstMessage *FirstMessage // the message whose id the handler gets; read it through FirstMessageID
+	// The lease: which worker may run the task.
 
-	Labels map[string]string // what a search finds the task by; never changed in place, because copies of a Claim share it
-
-	// Which worker may run the task, and when. The times are by the clock of Service Bus.
-
-	Owner           string      // who acquired the claim last, in three parts: pod/random process ID/random attempt ID
-	Fence           int64       // the fencing token; it grows with each new Owner
-	Nonce           string      // a random ID of the owner's last write, to recognise it after a lost response (C9)
-	HolderWrite     HolderWrite // when the holder last wrote; set if another writer has written since
-	LeaseSeconds    int         // the length of the lease, counted from the holder's last write
-	Starts          int         // this run's attempts, except those that ended by releasing the claim; limited by MaxStarts (C8)
-	Released        bool        // no worker holds the claim
-	NotBefore       time.Time   // when the next attempt is due, if the claim is released
-	Waiting         *Waiting    // why the task waits; may be outdated, so read it through WaitingFor
-	Deadline        time.Time   // overrides the message's deadline if later; read it through Deadlines
-	NotAfter        time.Time   // overrides the message's notAfter if later; read it through LastsUntil
-	Carrier         Carrier     // the message that continues a workflow on an existing queue after a signal
-	CancelRequested bool        // no further call is authorised
-	MovingTo        string      // in a placeholder claim: the id of the only claim to which the signals may be moved
-
-	Exclusion Exclusion // zero unless the task excludes others with its key
+	// Fence is the fencing token. It grows whenever the claim gets a new Owner, so that the writes of
+	// earlier owners are rejected. It is 0 if the claim has never had an owner.
+	Fence int64 `json:"fence"`
+	// Owner identifies who last acquired or took over the claim, as POD/PROCESS/ATTEMPT. The last two parts are
+	// random ids. Owner stays set after the claim is released.
+	Owner string `json:"owner"`
+	// Nonce is a random id of the owner's last write. After a lost response, it shows whether that write
+	// was applied (C9).
+	Nonce string `json:"w"`
+	// LeaseSeconds is how long the holder's lease lasts after each of its writes.
+	LeaseSeconds int `json:"leaseSeconds"`
+	// HolderWrite records when the lease holder last wrote, if a signal or cancel request was written since. The
+	// lease counts from that time, so other writers do not extend it (C23). An older worker that ignores this
+	// field is still safe: it merely waits longer before a takeover.
+	HolderWrite HolderWrite `json:"holderWrite,omitzero"`
+	// Starts counts this run's interrupted attempts, plus the current attempt: acquiring the claim adds 1, and
+	// releasing it subtracts 1. A workflow resets it to 1 with each journal entry and each round. MaxStarts limits it,
+	// to stop a task that keeps crashing workers (C8).
+	Starts int `json:"starts"`
+	// Released is set while an unfinished task waits and no worker holds its claim.
+	Released bool `json:"released"`
+	// CancelRequested forbids further calls. The holder may still record the call that it has started (C12).
+	CancelRequested bool `json:"cancelRequested,omitzero"`
 
 	// What the task has done.
 
-	journal.Journal         // the finished steps and the pending one
-	Result          *Result // set once the task is completed
+	journal.Journal // the finished steps and the pending one
+	// Result is the task's result, once it is COMPLETED.
+	Result *Result `json:"result,omitzero"`
+
+	// Waits.
+
+	// NotBefore is when the next attempt at a released claim is due. Zero means at once.
+	NotBefore time.Time `json:"notBefore,omitzero"`
+	// Waiting records why a released claim waits. On an existing queue, it also records that an operator has
+	// discarded or replayed the task's message. It may be outdated, so read it through WaitingFor.
+	Waiting *Waiting `json:"waiting,omitzero"`
+	// Deadline is when the task stops waiting for its downstream, if a worker has extended the message's deadline.
+	// The later of the two applies, so read it through Deadlines.
+	Deadline time.Time `json:"deadline,omitzero"`
+	// NotAfter is the time after which no worker runs the task. It is set only once a workflow has extended the
+	// notAfter of its message, as a wait does, so read it through LastsUntil. It requires database format 3.
+	NotAfter time.Time `json:"notAfter,omitzero"`
+	// LongAttachments is set once a stored message or a large result is retained for a long wait. The end of the task
+	// then shortens their life: see Manager.Retire.
+	LongAttachments bool `json:"longAttachments,omitzero"`
+
+	// Existing queues.
+
+	// Origin holds the consumer name, type and key from which ID was derived. It is set only for a message of an
+	// existing queue.
+	Origin *Origin `json:"origin,omitzero"`
+	// FirstMessage has the MessageId that the handler gets in every attempt (C40). Read it through FirstMessageID.
+	FirstMessage *FirstMessage `json:"firstMessage,omitzero"`
+	// Carrier identifies the message that continues a workflow. It is set once the wake-up message of a signal has
+	// replaced the producer's message (C27). It requires database format 4.
+	Carrier Carrier `json:"carrier,omitzero"`
+	// MovingTo is set only in a claim that holds signals and has no message. It is the id of the claim to which those
+	// signals are being moved, so that no other task gets them (C30). It requires database format 4.
+	MovingTo string `json:"movingTo,omitzero"`
+
+	// Children and successors.
+
+	// Parent is set if the task is a child. It requires database format 5.
+	Parent *Parent `json:"parent,omitzero"`
+	// Children counts the children of a workflow, and has the progress of those of its pending step (C36).
+	Children Children `json:"children,omitzero"`
+	// Successor is the id of the task that has taken over the work of a rejected child (C41). Release 0.6.0 starts
+	// successors without setting it.
+	Successor string `json:"successor,omitzero"`
+	// EarlierChildren is set in a successor whose predecessor had children. Its own replace those with the same names.
+	EarlierChildren EarlierChildren `json:"earlierChildren,omitzero"`
+
+	// Exclusive keys.
+
+	// Exclusion has the hash of the key with which the task excludes others, and its wait for that key (exclusive/X5). It
+	// requires database format 7.
+	Exclusion Exclusion `json:"exclusive,omitzero"`
+
+	// Repairs.
+
+	// Repairs lists an operator's replacements of the payload, oldest first. Fingerprint and Digits describe the newest.
+	Repairs []Repair `json:"repairs,omitzero"`
+	// NextRepair is the body that an operator has chosen for the next run of a failed task of an existing queue
+	// (C33). It is obsolete once that run has started, so read it through PendingRepair. Release 0.4.0 preserves it,
+	// but does not obey it.
+	NextRepair *NextRepair `json:"nextRepair,omitzero"`
 	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. While it
-	// does, ProvenRun equals Run, or is 0 in the first run. A repair is allowed only then. ProvenRun stops matching
-	// when an operator asserts that a call with an unknown outcome was not applied. It also stops matching after a
-	// replay by an earlier release, which raises only Run.
-	ProvenRun int
+	// does, ProvenRun equals Run, or is 0 in the first run. Only then may an operator replace the payload (C20).
+	// ProvenRun is -1 once an operator has asserted that a call with an unknown outcome was not applied. It also stops
+	// matching after a replay by an earlier release, which raises only Run.
+	ProvenRun int `json:"provenRun,omitzero"`
 
-	Parent   *Parent  // set if the task is a child
-	Children Children // zero until the task starts children
+	// What operators have done.
 
-	Successor       string          // in a rejected child: the id of the task that has taken over its work
-	EarlierChildren EarlierChildren // in a successor: the children that its own replace
-
-	LongAttachments bool // a long wait has extended the life of a stored message or large result; see Manager.Retire
+	// Cancellation records who has cancelled a task of an existing queue, and why (C32). If the task had no
+	// message yet, Fingerprint is empty.
+	Cancellation *Cancellation `json:"cancellation,omitzero"`
+	// Replays records who has replayed a task of an existing queue, and why, oldest first, up to MaxReplays. Release
+	// 0.6.0 preserves it, adds nothing to it, and removes it in an erase.
+	Replays []Replayed `json:"replays,omitzero"`
+	// Erasure records who has erased the task's data, and why (C35). The claim then has no journal and no
+	// attempts. Origin has no key, and only a digest of the MessageId.
+	Erasure *Erasure `json:"erasure,omitzero"`
 
 	// Information for operators.
 
-	Attempts    []Attempt // the first attempt and the newest ones, up to MaxAttempts
-	Warning     string    // the newest warning about a step's result, such as that a declared field is missing
-	KeySeconds  int       // how long after the first call a call may be repeated with the same idempotency key
-	CallSeconds int       // the longest call timeout of any holder
-	TenantTag   string    // a short hash of the newest attempt's tenant, or "" if it had none
+	// Attempts is the history: the first attempt and the newest ones, up to MaxAttempts.
+	Attempts []Attempt `json:"attempts"`
+	// Labels has the names and values that the handler derives from the payload, for searches. It is never changed in
+	// place, because copies of a Claim share it. It requires database format 7.
+	Labels map[string]string `json:"labels,omitempty"`
+	// Warning is the newest warning about a result, such as that it could not be encoded.
+	Warning string `json:"warning,omitzero"`
+	// KeySeconds is how long after Pending.FirstCallAt a call may be repeated under its idempotency key.
+	KeySeconds int `json:"keySeconds,omitzero"`
+	// CallSeconds is the longest call timeout that any holder has had. It shows how long the last call may keep
+	// running. During that time, an operator cannot replay the task with an assertion that nothing was applied.
+	CallSeconds int `json:"callSeconds,omitzero"`
+	// TenantTag is a short hash of the task's tenant, as of the newest attempt, or "" if it had none. With it, the delay
+	// of another tenant does not hide that the task's message is lost.
+	TenantTag string `json:"tenantTag,omitzero"`
 
-	Cancellation *Cancellation // who has cancelled a task of an existing queue
-	Erasure      *Erasure      // who has erased the task's data
-	Replays      []Replayed    // who has replayed a task of an existing queue, oldest first; up to MaxReplays
+	// The item in Cosmos DB.
 
-	TTL     int            // time to live, in seconds from the last write
-	Version int            // the version of the document's schema; always 1
-	Unknown jsontext.Value // fields of later versions, which are preserved
+	// TTL is the item's time to live, in seconds from its last write. After that, a duplicate is not recognised.
+	TTL int `json:"ttl"`
+	// Version is the document's schema version. It is 1 in every release, and is not the database's format version.
+	Version int `json:"v"`
+	// Unknown has the fields that this release does not know. Every write preserves them.
+	Unknown jsontext.Value `json:",embed"`
 }
 
 // Origin holds the values from which a task's ID was derived, if the task came from an existing queue.

@@ -27,7 +27,7 @@ func TestDocument_HasTheStoredFields(t *testing.T) {
 	const want = `{"id":"82f3","status":"IN_PROGRESS","run":1,"fence":1,"owner":"worker-1/5f3a/91","w":"91bd","leaseSeconds":300,` +
 		`"taskType":"customer.create","keyed":true,"fingerprint":"sha256:asked","callStarted":false,"firstCallAt":"2026-03-01T11:00:00Z",` +
 		`"starts":1,"answered":0,"released":false,"attempts":[{"fence":1,"owner":"worker-1/5f3a/91","at":"2026-03-01T11:00:00Z","end":""}],"ttl":2592000,"v":1}`
-	if string(text) != want {
+	if !sameJSON(t, text, []byte(want)) {
 		t.Errorf("got  %s\nwant %s", text, want)
 	}
 }

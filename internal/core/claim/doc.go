@@ -4,7 +4,7 @@
 // A claim is IN_PROGRESS until it is COMPLETED, FAILED or CANCELLED. IN_PROGRESS covers a claim that
 // a worker holds, one that is released until a retry, a timer or a signal, and one that an operator has
 // replayed or repaired. docs/internals/architecture.md#the-states-of-a-claim has the state diagram, and
-// [Document] explains every stored field.
+// [Claim] explains every stored field.
 //
 // Each task has one claim, which also stores its journal. Every write is conditional on
 // the claim's ETag. The functions Acquire, Examine, Cancel, Stop and Resolve are pure decisions;

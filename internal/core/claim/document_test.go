@@ -1,6 +1,8 @@
 package claim_test
 
 import (
+	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
@@ -110,5 +113,57 @@ func TestDocument_ResolveLeavesCleanFence(t *testing.T) {
 	next, _, err := claim.Resolve(c, claim.ResolveRequest{Run: 1, Ref: "r"}, "operator", claim.Policy{})
 	if was, is := c.ForStorage(), next.ForStorage(); err != nil || is.Fence != was.Fence+1 || is.CleanFence != was.CleanFence {
 		t.Errorf("fence %d and cleanFence %d became %d and %d: %v", was.Fence, was.CleanFence, is.Fence, is.CleanFence, err)
+	}
+}
+
+// sameJSON reports whether two documents differ at most in spacing and in the order of their fields.
+func sameJSON(t *testing.T, a, b jsontext.Value) bool {
+	t.Helper()
+	a, b = a.Clone(), b.Clone()
+	err := errors.Join(a.Canonicalize(), b.Canonicalize())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bytes.Equal(a, b)
+}
+
+// Every field that release 0.7.0 stores is recognised, and written back with its name and value. The test's document
+// was encoded by that release, from arbitrary values, and is never regenerated.
+func TestDocument_KeepsEveryFieldOfFormat7(t *testing.T) {
+	c, fields := readGolden(t, "format7")
+	if len(c.Unknown) > 0 {
+		t.Errorf("unknown fields: %s", c.Unknown)
+	}
+	want, wantErr := json.Marshal(fields)
+	got, err := json.Marshal(c.ForStorage())
+	if wantErr != nil || err != nil || !sameJSON(t, got, want) {
+		t.Errorf("got  %s, %v\nwant %s, %v", got, err, want, wantErr)
+	}
+}
+
+// The fields of several structs share the top level of a claim. If two had the same JSON name, the encoder would omit
+// one without an error. A field without a JSON name would be stored under its Go name.
+func TestDocument_EveryFieldHasItsOwnJSONName(t *testing.T) {
+	fields := map[string]string{} // by JSON name
+	var visit func(reflect.Type)
+	visit = func(typ reflect.Type) {
+		for field := range typ.Fields() {
+			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+			switch {
+			case name == "-", field.Name == "Unknown":
+			case name == "" && (field.Anonymous || options == "embed"):
+				visit(field.Type)
+			case name == "":
+				t.Errorf("%s has no JSON name", field.Name)
+			case fields[name] != "":
+				t.Errorf("%s and %s are both stored as %q", fields[name], field.Name, name)
+			default:
+				fields[name] = field.Name
+			}
+		}
+	}
+	visit(reflect.TypeFor[claim.Document]())
+	if fields["callStarted"] != "CallStarted" {
+		t.Error("the journal's fields were not reached")
 	}
 }

@@ -22,6 +22,9 @@ func TestDocument_EveryFieldHasAComment(t *testing.T) {
 			visit(typ.Elem())
 			return
 		}
+		if claimType := reflect.TypeFor[claim.Claim](); typ.ConvertibleTo(claimType) {
+			typ = claimType // Document embeds it under another name
+		}
 		dir, own := strings.CutPrefix(typ.PkgPath(), "oneeffect/")
 		if typ.Kind() != reflect.Struct || !own && typ.Name() != "" || seen[typ] {
 			return

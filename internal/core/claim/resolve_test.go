@@ -12,10 +12,14 @@ import (
 // checks it in the next run (claim/C15, C11).
 func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) {
 	req := request(ofRun(2), func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}} })
-	failed := claim.Document{
-		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: req.Fingerprint,
-		Failure: &journal.Failure{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
-	}.Claim()
+	failed := claim.Claim{
+		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Fingerprint: req.Fingerprint,
+		Journal: journal.Journal{
+			Plan:    journal.Plan{Idempotent: true},
+			Pending: journal.Pending{Unrecorded: 1},
+			Failure: &journal.Failure{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
+		},
+	}
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "ship": claim.Failed, "misspelt": claim.Failed} {
 		resolved, _, err := claim.Resolve(failed, claim.ResolveRequest{Run: 1, Step: step, Ref: "r", Now: req.Now()}, "operator", policy)
 		if err != nil {
@@ -30,11 +34,15 @@ func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) {
 // An operator who wants to correct the value of the resolved step "charge" may name the failed step "ship" by
 // mistake. That must not resolve "ship" if it had no effect (claim/C15).
 func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) {
-	failed := claim.Document{
-		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-		Steps:       journal.Steps{"charge": {Ref: "ch_1"}},
-		Resolutions: []journal.Resolution{{Run: 1, Step: "charge"}},
-	}.Claim()
+	failed := claim.Claim{
+		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1,
+		Journal: journal.Journal{
+			Plan:        journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}},
+			Pending:     journal.Pending{Unrecorded: 2},
+			Steps:       journal.Steps{"charge": {Ref: "ch_1"}},
+			Resolutions: []journal.Resolution{{Run: 1, Step: "charge"}},
+		},
+	}
 	for _, test := range []struct {
 		effect, step, ref string
 		want              claim.Status // empty: rejected

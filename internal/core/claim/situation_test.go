@@ -101,14 +101,18 @@ func (s situation) claim() *claim.Claim {
 	if s.status == "" {
 		return nil
 	}
-	c := new(claim.Document{
+	c := &claim.Claim{
 		ID: "82f3", Status: s.status, Run: 2, Fence: 4, Owner: theirs, Nonce: "91bd", LeaseSeconds: 300,
-		TaskType: "customer.create", Keyed: s.recordedKey, Fingerprint: "sha256:asked", CallStarted: s.callStarted,
-		FirstCallAt: s.window.time().Add(keyMargin - keyWindow), Starts: s.starts, Answered: 1,
+		TaskType: "customer.create", Fingerprint: "sha256:asked",
+		Starts:    s.starts,
 		NotBefore: s.notBefore.time(), Released: s.released,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: theirs, At: begun, End: "lease expired"}, {Fence: 4, Owner: theirs, At: begun.Add(time.Minute)}},
 		TTL:      7, Version: 1, Unknown: jsontext.Value(`{"later":{}}`),
-	}.Claim())
+		Journal: journal.Journal{
+			Plan:    journal.Plan{Idempotent: s.recordedKey},
+			Pending: journal.Pending{Unrecorded: 4, CallStarted: s.callStarted, FirstCallAt: s.window.time().Add(keyMargin - keyWindow), Failures: 1},
+		},
+	}
 	if !s.recordedKey {
 		c.Plan.NonIdempotent = s.step.recorded()
 	}

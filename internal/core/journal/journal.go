@@ -26,24 +26,41 @@ import (
 )
 
 // Journal is the progress of one task. Its times come from the Service Bus clock. Its methods copy maps and slices
-// before changing them, so that a copy of a Journal is independent.
+// before changing them, so that a copy of a Journal is independent. Its fields, and those of Plan and Pending, are
+// stored at the top level of the claim.
 type Journal struct {
-	Steps   Steps    // the finished steps
-	Pending Pending  // the first step without a result
-	Failure *Failure // set if the run has ended without a result
+	// Plan describes the handler that ran the task last, so that a changed handler is detected (claim/C11).
+	Plan Plan `json:",embed"`
+	// Steps has the results of the finished steps, for a handler with a fixed list of steps. A workflow uses
+	// Workflow.Entries instead.
+	Steps Steps `json:"steps,omitzero"`
+	// Pending is the first step without a result.
+	Pending Pending `json:",embed"`
+	// Failure is why the run has ended without a result, and what is known about its effect. A later cancel keeps it.
+	Failure *Failure `json:"failure,omitzero"`
+	// Resolutions lists the finished steps whose results an operator has supplied, oldest first.
+	Resolutions []Resolution `json:"resolutions,omitzero"`
 
-	Workflow *Workflow // nil for a fixed list of steps
-	Signals  []Signal  // in order of arrival; they may precede the workflow's start
+	// Idempotency keys.
+
+	// KeyRun is the run in which a replay or repair chose new idempotency keys, or 0. It is part of those keys.
+	KeyRun int `json:"keyRun,omitzero"`
+	// Inherited is set if the task sends the idempotency keys of a rejected child (claim/C38). It requires database
+	// format 6.
+	Inherited InheritedKeys `json:"inheritedKeys,omitzero"`
+
+	// Workflows. They require database format 3.
+
+	// Workflow is the journal of a workflow, and nil for a fixed list of steps.
+	Workflow *Workflow `json:"workflow,omitzero"`
+	// Signals has the accepted signals in order of arrival. They may precede the workflow's start. A consumed one stays
+	// until its round ends.
+	Signals []Signal `json:"signals,omitzero"`
 	// SignalsFrom is the run in which an operator last replaced the payload, or 0. Signals of earlier runs are not
 	// consumed, because they may be approvals of the old payload; see Withholds.
-	SignalsFrom int
-	Rounds      Rounds // zero until a workflow calls Continue
-
-	Plan        Plan         // the steps of the handler that last ran the task
-	Resolutions []Resolution // the finished steps whose results an operator supplied
-	KeyRun      int          // the run in which a replay or repair chose new idempotency keys; 0 for the original keys
-
-	Inherited InheritedKeys // the original keys of a successor or its child, unless they are its own
+	SignalsFrom int `json:"signalsFrom,omitzero"`
+	// Rounds summarises the rounds that a workflow has ended with Continue (claim/C28). It requires database format 4.
+	Rounds Rounds `json:"rounds,omitzero"`
 }
 
 // Steps are results by step name.
@@ -52,23 +69,30 @@ type Steps map[string]message.StepResult
 // Pending is the state of the first step that has no result.
 type Pending struct {
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
-	CallStarted bool
+	CallStarted bool `json:"callStarted"`
 	// Unrecorded counts the attempts, back from the newest, that may have made an idempotent call without recording its
 	// outcome. Nothing is saved before such a call, so even an attempt that wrote nothing counts. If the value is 1,
-	// only the newest attempt may have made such a call. If it is higher, an earlier attempt may have too.
-	Unrecorded int
+	// only the newest attempt may have made such a call. If it is higher, an earlier attempt may have too. It is stored
+	// as claim.Document.CleanFence.
+	Unrecorded int `json:"-"`
+
+	// In a fixed list of steps, all steps share the next two fields, so Finish does not reset them.
+
+	// FirstCallAt starts the key window, the time for which the downstream retains the idempotency key.
+	FirstCallAt time.Time `json:"firstCallAt,omitzero"`
+	// Failures counts this run's failed calls that count against the handler's limit of tries.
+	Failures int `json:"answered"`
+
+	// Retries counts the attempts that ended in a wait, apart from polls. The backoff grows with it.
+	Retries int `json:"retries,omitzero"`
+	// Lookups counts the lookups that failed.
+	Lookups int `json:"lookups,omitzero"`
 	// Accepted is the asynchronous operation that the step's call started. While it is set, the worker polls the
 	// operation and never repeats the call.
-	Accepted *Operation
-	// IfNotFound is set by a replay that may call the step only after a lookup has found nothing (claim/C39).
-	IfNotFound bool
-
-	Lookups int // lookups that failed
-	Retries int // how many attempts ended in a wait for a retry; the backoff grows with this count
-
-	// In a fixed list of steps, all steps share FirstCallAt and Failures, so Finish does not reset them.
-	FirstCallAt time.Time // the time of the first call, which starts the key window
-	Failures    int       // this run's failed calls that count against the handler's limit of tries
+	Accepted *Operation `json:"accepted,omitzero"`
+	// IfNotFound is set by a replay that may call the step only after a lookup has found nothing (claim/C39). It
+	// requires database format 7.
+	IfNotFound bool `json:"ifNotFound,omitzero"`
 }
 
 // Operation is a long-running operation that the downstream has accepted.

@@ -11,12 +11,14 @@ import (
 // Plan describes a handler's steps. It lets a worker detect that the handler has changed
 // under a half-finished task, and tells an operator which steps remain.
 type Plan struct {
-	Steps []PlannedStep // nil in a claim of format version 1
+	Steps []PlannedStep `json:"plan,omitzero"` // nil in a claim of format version 1
 
-	Idempotent    bool   // every step may be repeated: it is idempotent or AtLeastOnce
-	NonIdempotent string // the name of the first non-idempotent step, if the steps have names
+	NonIdempotent string `json:"keylessStep,omitzero"` // the name of the first non-idempotent step, if the steps have names
+	Idempotent    bool   `json:"keyed"`                // every step may be repeated: it is idempotent or AtLeastOnce
 
-	Workflow bool // the handler is a workflow, and Steps is its pending step or empty
+	// Workflow is set if the handler is a workflow. The other fields then describe its pending step, and Steps is empty
+	// without one. It is not stored: a claim that is read has it if it has a Journal.Workflow.
+	Workflow bool `json:"-"`
 }
 
 // PlannedStep identifies the request of one step.

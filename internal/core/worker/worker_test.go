@@ -19,7 +19,7 @@ import (
 // Each state of a claim has its settlement. A failure is dead-lettered only once it is published (worker/D1), and
 // retries after an error end at notAfter (worker/W3).
 func TestSettlement_CoversEveryState(t *testing.T) {
-	failure := claim.Document{Failure: &journal.Failure{Reason: message.OutcomeUnknown, Description: "cut off"}}.Claim()
+	failure := claim.Claim{Journal: journal.Journal{Failure: &journal.Failure{Reason: message.OutcomeUnknown, Description: "cut off"}}}
 	for _, test := range []struct {
 		state  claim.State
 		err    error
@@ -108,7 +108,7 @@ func TestLog_ExplainsRetry(t *testing.T) {
 
 // Only a completed or failed claim has an event (worker/D1). The event names the claim's run, not the message's.
 func TestEvent_OnlyForCompletedOrFailed(t *testing.T) {
-	c := claim.Document{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &journal.Failure{Reason: "r", Outcome: "none"}}.Claim()
+	c := claim.Claim{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 7}, Failure: &journal.Failure{Reason: "r", Outcome: "none"}}}
 	task := Task{Task: message.Task{Run: 2, ExecutionETag: `"e"`}}
 	for kind, published := range map[claim.Kind]bool{claim.Completed: true, claim.Failed: true, claim.Busy: false, claim.Cancelled: false, claim.Rejected: false} {
 		event, final := (&attempt{task: task}).event(claim.State{Kind: kind, Claim: c})

@@ -18,10 +18,14 @@ func TestResolveForm(t *testing.T) {
 		for _, id := range []string{"step", "all"} {
 			d.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
 			d.fail(id, message.OutcomeUnknown)
-			if _, err := d.Claims.Store.Record(id).Create(t.Context(), claim.Document{
-				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-				Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
-			}.Claim()); err != nil {
+			if _, err := d.Claims.Store.Record(id).Create(t.Context(), claim.Claim{
+				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600,
+				Journal: journal.Journal{
+					Plan:    journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}},
+					Pending: journal.Pending{Unrecorded: 1},
+					Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
+				},
+			}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -51,10 +55,14 @@ func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
 		d.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
 		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(d.do(http.MethodGet, "/executions/p", nil).Body.String())[1]
 		d.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
-		if _, err := d.Claims.Store.Record("p:0").Create(t.Context(), claim.Document{
-			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-			Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
-		}.Claim()); err != nil {
+		if _, err := d.Claims.Store.Record("p:0").Create(t.Context(), claim.Claim{
+			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600,
+			Journal: journal.Journal{
+				Plan:    journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}},
+				Pending: journal.Pending{Unrecorded: 1},
+				Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
+			},
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if w := d.do(http.MethodPost, "/executions/p/cancel", url.Values{"etag": {html.UnescapeString(etag)}}); w.Code != http.StatusSeeOther {
@@ -108,11 +116,15 @@ func TestResolveForm_SuppliesALargeValue(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		d.submit(`{"executionId":"big","type":"order","payload":{}}`)
 		d.fail("big", message.InvalidPayload)
-		if _, err := d.Claims.Store.Record("big").Create(t.Context(), claim.Document{
-			ID: "big", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-			Steps:   journal.Steps{"charge": {Ref: "ch_1", Large: message.LargeValue{Problem: message.ResultTooLarge(2_000_000)}}},
-			Failure: &journal.Failure{Reason: message.InvalidPayload, Outcome: journal.EffectPartial, Lacks: "charge"},
-		}.Claim()); err != nil {
+		if _, err := d.Claims.Store.Record("big").Create(t.Context(), claim.Claim{
+			ID: "big", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600,
+			Journal: journal.Journal{
+				Plan:    journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}},
+				Pending: journal.Pending{Unrecorded: 1},
+				Steps:   journal.Steps{"charge": {Ref: "ch_1", Large: message.LargeValue{Problem: message.ResultTooLarge(2_000_000)}}},
+				Failure: &journal.Failure{Reason: message.InvalidPayload, Outcome: journal.EffectPartial, Lacks: "charge"},
+			},
+		}); err != nil {
 			t.Fatal(err)
 		}
 		d.expect(d.page("big"), "2000000", `value="charge"`, `value="ch_1"`, "steps: ship")

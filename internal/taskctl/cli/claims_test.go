@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/journal"
 	"oneeffect/internal/operate/operator"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/support/prose"
@@ -16,11 +17,11 @@ func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
 		effect  string
 		pending bool
 	}{
-		{claim.Document{Status: claim.StatusCompleted, Keyed: true}.Claim(), "applied", false},
-		{claim.Document{Status: claim.StatusCompleted, CallStarted: true}.Claim(), "applied", false},
-		{claim.Document{Status: claim.StatusInProgress, Keyed: true, Fence: 1}.Claim(), "unknown", false},
+		{claim.Claim{Status: claim.StatusCompleted, Journal: journal.Journal{Plan: journal.Plan{Idempotent: true}}}, "applied", false},
+		{claim.Claim{Status: claim.StatusCompleted, Journal: journal.Journal{Pending: journal.Pending{CallStarted: true}}}, "applied", false},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, Journal: journal.Journal{Plan: journal.Plan{Idempotent: true}, Pending: journal.Pending{Unrecorded: 1}}}, "unknown", false},
 		{claim.Claim{Status: claim.StatusInProgress, Fence: 1}, "none", false},
-		{claim.Document{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}.Claim(), "unknown", true},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1, CallStarted: true}}}, "unknown", true},
 	} {
 		var out strings.Builder
 		if err := (&app{App: command.App{Stdout: &out}}).showClaim(claim.Stored{Claim: c.claim}, operator.Family{}); err != nil {

@@ -111,13 +111,14 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		s.register(queue, registry.Setup{Topic: "shop", Subscription: "shipping", Format: "json", RetryQueue: queue})
 	}
 	untyped := decoder.ClaimID("orders", "", "12")
-	_, err = db.Claims().Record(untyped).Create(ctx, claim.Document{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1}.Claim())
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1, Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1}}})
 	check(err)
 	polled := decoder.ClaimID("orders", "", "13")
-	_, err = db.Claims().Record(polled).Create(ctx, claim.Document{
+	_, err = db.Claims().Record(polled).Create(ctx, claim.Claim{
 		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Released: true, Waiting: &claim.Waiting{Reason: claim.WaitPolling, Description: "the operation is running", Fence: 1},
-	}.Claim())
+		Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1}},
+	})
 	check(err)
 
 	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
@@ -237,10 +238,13 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	changed := decoder.ClaimID("shop/subscriptions/shipping", "order", "changed")
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)
-	failed := claim.Document{
+	failed := claim.Claim{
 		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 1, Fence: 2, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
-		Failure: &journal.Failure{Reason: message.HandlerChanged, Outcome: journal.EffectPartial},
-	}.Claim()
+		Journal: journal.Journal{
+			Pending: journal.Pending{Unrecorded: 2},
+			Failure: &journal.Failure{Reason: message.HandlerChanged, Outcome: journal.EffectPartial},
+		},
+	}
 	version, err := db.Claims().Record(changed).Create(ctx, failed)
 	check(err)
 	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
