@@ -32,7 +32,8 @@ const (
 // [Occurrence.Due], because with time.Now a late task would bill the wrong one.
 //
 // expression has five fields, or is a name such as "@daily". zone is an IANA name, or empty for UTC. A fixed time that
-// daylight saving skips or repeats runs once.
+// daylight saving skips or repeats runs once. A starting worker logs the next three times, and warns of an expression
+// that means other days in Azure Functions or Quartz.
 //
 // A time waits up to 24 hours for the previous occurrence to end, and a failed task does not stop the schedule. Only a
 // running worker starts a task, so do not scale to zero. missed decides which times run after a gap, but none starts

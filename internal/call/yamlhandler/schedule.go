@@ -32,8 +32,11 @@ func (p *parser) schedule(item *yaml.Node, e *scheduleEntry) *message.Schedule {
 	}
 	s := &message.Schedule{Cron: e.Cron.value, Zone: cmp.Or(e.Zone.value, "UTC"), Missed: cmp.Or(e.Missed.value, message.MissedLatest)}
 	// The expression and the zone are parsed apart, so that each error has its own line.
-	if _, err := cron.Parse(s.Cron, ""); err != nil {
+	warning, err := cron.Review(s.Cron, s.Zone, cron.YAML)
+	if err != nil {
 		p.errorf(e.Cron.line, "%v", err)
+	} else if warning != "" {
+		p.warnf(e.Cron.line, "%s", warning)
 	}
 	if _, err := cron.Parse("@daily", s.Zone); err != nil {
 		p.errorf(e.Zone.line, "%v", err)

@@ -2,6 +2,7 @@
 //
 // A library parses the expression and finds the next matching reading of a clock that is never set forward or back. This
 // package turns that reading into an instant, because no library follows the rules of [Times.Next] for daylight saving.
+// [Review] recognises the expressions of other schedulers, and advises how to get the days that they mean.
 package cron
 
 import (
@@ -39,7 +40,7 @@ type Times struct {
 // Parse parses five fields, or a descriptor such as @daily. zone is an IANA name, or empty for UTC.
 // It rejects an expression that never matches, and whatever depends on a worker's machine or start time.
 func Parse(expression, zone string) (Times, error) {
-	readings, err := parseExpression(expression)
+	readings, err := parseExpression(expression, handler{})
 	if err != nil {
 		return Times{}, err
 	}
@@ -50,10 +51,24 @@ func Parse(expression, zone string) (Times, error) {
 	return Times{readings: readings, zone: location}, nil
 }
 
-func parseExpression(expression string) (*gocron.SpecSchedule, error) {
+// parseExpression is parseFields, with advice for h if the expression is from another scheduler.
+func parseExpression(expression string, h handler) (*gocron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, fmt.Errorf("cron expression %.80q contains a time zone: remove it, and set the schedule's zone instead", expression)
 	}
+	readings, err := parseFields(expression)
+	if err == nil || len(expression) > gocron.MaxSpecLength {
+		return readings, err
+	}
+	fields := strings.Fields(expression)
+	t := translate(fields)
+	if t.cause == "" || len(fields) == fieldCount && t.otherwise != "" { // what only causes a warning has not caused the error
+		return nil, err
+	}
+	return nil, fmt.Errorf("cron expression %.80q %s: %s", expression, t.cause, t.advice(h))
+}
+
+func parseFields(expression string) (*gocron.SpecSchedule, error) {
 	parsed, err := parser.Parse(strings.TrimSpace(expression))
 	if err == nil { // the library does not check the ends of a range that wraps, such as the hours 25-3, so list them
 		_, err = parser.Parse(rangeOrStep.ReplaceAllString(strings.TrimSpace(expression), ","))
@@ -96,6 +111,27 @@ func (t Times) Next(after time.Time) time.Time {
 			passed = reading(from).Add(-time.Nanosecond)
 		}
 	}
+}
+
+// Upcoming is the next times of a schedule, in its zone.
+type Upcoming [3]time.Time
+
+// Upcoming returns the first times after the given one.
+func (t Times) Upcoming(after time.Time) (u Upcoming) {
+	for i := range u {
+		after = t.Next(after)
+		u[i] = after.In(t.zone)
+	}
+	return u
+}
+
+// String lists the times for people. It has their weekdays, which show most mistakes in an expression.
+func (u Upcoming) String() string {
+	var texts []string
+	for _, t := range u {
+		texts = append(texts, t.Format("Mon 2006-01-02 15:04 MST"))
+	}
+	return strings.Join(texts, ", ")
 }
 
 // FromReading returns the time at which the zone's wall clock shows what a clock in UTC shows at r.

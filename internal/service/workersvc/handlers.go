@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/call/yamlhandler"
+	"oneeffect/internal/core/cron"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/queue/jq"
 	"oneeffect/internal/service/process"
@@ -69,6 +72,25 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 		deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "handlers file has a likely error", slog.String("warning", warning))
 	}
 	return loaded, err
+}
+
+// logSchedules logs the next times of each schedule that the worker runs, and the warning about its expression.
+// loadYAML has logged that of a YAML handler.
+func (s *Service) logSchedules(handlers map[string]*handler.Handler) {
+	schedules := s.cfg.schedules(handlers)
+	for _, name := range slices.Sorted(maps.Keys(schedules)) {
+		own, log := schedules[name], s.deps.Log.With(slog.String("type", name))
+		times, err := cron.Parse(own.Cron, own.Zone)
+		if err != nil {
+			continue // its runner reports that
+		}
+		log.LogAttrs(context.Background(), slog.LevelInfo, "schedule loaded", slog.String("cron", own.Cron), slog.String("zone", own.Zone),
+			slog.String("upcoming", times.Upcoming(time.Now()).String()))
+		warning, _ := cron.Review(own.Cron, own.Zone, cron.Go) // the expression is valid
+		if warning != "" && !slices.Contains(s.yaml.Handlers, handlers[name]) {
+			log.LogAttrs(context.Background(), slog.LevelWarn, "schedule has a likely error", slog.String("warning", warning))
+		}
+	}
 }
 
 // jqFallback is a variable so that a test can replace it.

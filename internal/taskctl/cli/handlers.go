@@ -17,6 +17,7 @@ import (
 
 	"oneeffect/internal/call/yamlhandler"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/cron"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/queue/content"
@@ -35,7 +36,8 @@ func (a *app) validateHandlers(path *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "validate [FILE]", Short: "Report all errors and warnings in a handlers file", Args: cobra.MaximumNArgs(1),
 		Long: `Load a handlers file as a worker does, and report all errors and warnings with their
-lines. The variables and secret files that it names must exist. No request is sent.`,
+lines. The variables and secret files that it names must exist. No request is sent.
+For each schedule, the command prints the next three times in the schedule's zone.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := append(args, *path)[0]
 			f, err := os.Open(name)
@@ -49,16 +51,23 @@ lines. The variables and secret files that it names must exist. No request is se
 				return command.Failed(err, "correct these lines; docs/reference/yaml-handlers.md describes every field")
 			}
 			report := struct {
-				Types    []string `json:"types"`
-				Warnings []string `json:"warnings"`
-			}{loaded.GoTypes, loaded.Warnings}
+				Types    []string                 `json:"types"`
+				Warnings []string                 `json:"warnings"`
+				Upcoming map[string]cron.Upcoming `json:"upcoming,omitempty"` // by type
+			}{loaded.GoTypes, loaded.Warnings, map[string]cron.Upcoming{}}
+			var schedules [][]string
 			for _, h := range loaded.Handlers {
 				report.Types = append(report.Types, h.Type)
+				if h.Schedule != nil {
+					times, _ := cron.Parse(h.Schedule.Cron, h.Schedule.Zone) // Load has validated it
+					report.Upcoming[h.Type] = times.Upcoming(time.Now())
+					schedules = append(schedules, []string{fmt.Sprintf("next times of %s: %s", plain(h.Type), report.Upcoming[h.Type])})
+				}
 			}
 			for _, warning := range loaded.Warnings {
 				fmt.Fprintln(a.Stderr, "warning:", warning)
 			}
-			return a.Print(report, nil, [][]string{{"valid: " + cmp.Or(strings.Join(report.Types, ", "), "no handlers")}})
+			return a.Print(report, nil, append(schedules, []string{"valid: " + cmp.Or(strings.Join(report.Types, ", "), "no handlers")}))
 		},
 	}
 }
