@@ -84,6 +84,9 @@ func (d *deployment) addSchedules(ctx context.Context, db *cosmos.Database, flee
 	}
 	for _, v := range views {
 		name, state := "schedule "+plain(v.Type), "its next time is "+formatTime(v.Next)
+		if d.addBlockedSchedule(ctx, op, name, v) {
+			continue
+		}
 		if v.Missed > 0 {
 			state = fmt.Sprintf("%d missed since %s", v.Missed, formatTime(v.FirstMissed))
 		}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/service/process"
+	"oneeffect/internal/taskctl/command"
+	"oneeffect/test/fixture/services"
+)
+
+// startNightly starts a worker whose schedule has one exclusive key, and runs every five minutes. first is the call for minute 5.
+func (s *shop) startNightly(first func() error, options ...oneeffect.Option) {
+	var at process.Settings
+	deps := services.Connect(s.Fixture, &at, "worker")
+	w := oneeffect.NewWorker(oneeffect.Config{
+		Queue: "orders", Format: oneeffect.FormatJSON, Key: ".messageId", Logger: deps.Log, ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
+		ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
+	})
+	options = append(options, oneeffect.WithSchedule("*/5 * * * *", "", oneeffect.MissedAll), oneeffect.WithExclusive(func(oneeffect.Occurrence) string { return "nightly" }))
+	oneeffect.Handle(w, "nightly", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[oneeffect.Occurrence]) (int, error) {
+		if t.Payload.Due.Minute() == 5 {
+			return 0, first()
+		}
+		return 0, nil
+	}, options...)
+	s.Go(w.Run)
+}
+
+const (
+	blockingHolder = "nightly@2000-01-01T00:05:00Z"
+	blockedFinding = "schedule nightly & warning & exclusive key & " + blockingHolder + " & FAILED"
+)
+
+func loseResponse() error { return errors.New("no response") }
+
+func TestDoctor_NamesTheFailedHolderThatBlocksASchedule(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startNightly(loseResponse)
+		time.Sleep(11 * time.Minute)
+		if got := s.expect("doctor", command.ExitOK, blockedFinding+" & taskctl get nightly@2000-01-01T00:10:00Z"); got.names("schedule nightly & holds") {
+			s.t.Errorf("the schedule is also healthy:\n%s", got.out)
+		}
+		time.Sleep(5 * time.Minute) // the next time now waits for the waiter
+		s.expect("doctor", command.ExitOK, blockedFinding)
+		s.expect("get nightly@2000-01-01T00:10:00Z", command.ExitOK, "holder & taskctl get & "+blockingHolder)
+		s.expect("resolve "+blockingHolder+" --result-ref=1 --reason=found", command.ExitOK, "resolved")
+		time.Sleep(5 * time.Minute)
+		s.expect("get nightly@2000-01-01T00:10:00Z", command.ExitOK, "status & COMPLETED")
+		s.expect("doctor", command.ExitOK, "schedule nightly & holds")
+	})
+}
+
+func TestDoctor_NamesTheHolderAfterTheWaiterHasFailed(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startNightly(loseResponse, oneeffect.WithDeadline(2*time.Minute))
+		time.Sleep(14 * time.Minute)
+		s.expect("schedules", command.ExitOK, "nightly@2000-01-01T00:10:00Z & FAILED")
+		s.expect("doctor", command.ExitOK, blockedFinding)
+	})
+}
+
+func TestDoctor_AcceptsAScheduleThatWaitsForARunningHolder(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startNightly(func() error { time.Sleep(20 * time.Second); return nil })
+		time.Sleep(4*time.Minute + 50*time.Second)
+		s.expect(`start by-hand nightly {"due":"1999-01-01T00:05:00Z"}`, command.ExitOK, "started")
+		time.Sleep(15 * time.Second)
+		s.expect("get "+blockingHolder, command.ExitOK, "holder & by-hand")
+		s.expect("doctor", command.ExitOK, "schedule nightly & holds")
+	})
+}
