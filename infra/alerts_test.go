@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/typestate"
 )
@@ -149,6 +150,14 @@ var incidents = []incident{
 		defer s.startProjector()
 		return s.deny(control.Match{Operation: "attach", Client: "projector"})
 	}},
+	{"schedule misses times", "worker without its sender role", func(s *site) func() {
+		defer s.schedule("*/5 * * * *", oneeffect.MissedLatest)
+		return s.deny(control.Match{Operation: "send", Entity: "orders"})
+	}},
+	{"schedule misses times", "no worker for 23 days", func(s *site) func() {
+		s.skipTimes(oneeffect.MissedAll)
+		return func() {}
+	}},
 	{"fenced claims", "leases expire during calls", func(s *site) func() {
 		slow := s.Arm(control.Rule{Match: downstream, Do: "hold", Times: slots})
 		s.send(slots, "ship")
@@ -275,6 +284,20 @@ func TestLogAlerts_IgnoreSleepsPausesAndShortOutages(t *testing.T) {
 		s.expectQuiet(reminderSleep)
 		if ledger := s.Downstream.Ledger(); len(ledger.Entries) != 1 {
 			t.Errorf("want only the call of ship: %+v", ledger)
+		}
+	})
+}
+
+func TestLogAlerts_IgnoreSkipsOfMissedLatestAndADelayedStart(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(s *site) {
+		repair := s.deny(control.Match{Operation: "send", Entity: "orders"})
+		s.skipTimes(oneeffect.MissedLatest)
+		time.Sleep(2 * time.Minute)
+		repair()
+		s.expectQuiet(2 * frequency)
+		if s.Log.Count("WARN", "count=22") != 1 || s.Log.Count("WARN", "type=bill", "unauthorized") == 0 {
+			t.Errorf("want warnings of 22 skipped times and of a failed start:\n%s", s.Log)
 		}
 	})
 }

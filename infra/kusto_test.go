@@ -18,15 +18,15 @@ type expression func(row) any
 
 // kusto evaluates the part of the Kusto Query Language that the alerts use, and fails the test on any other.
 type kusto struct {
-	t       *testing.T
-	tokens  []string
-	metrics []row // the table AppMetrics
+	t      *testing.T
+	tokens []string
+	tables map[string][]row
 }
 
 var kustoToken = regexp.MustCompile(`'[^']*'|"[^"]*"|\w+|[=!<>]=|\S`)
 
-func evaluate(t *testing.T, query string, metrics []row) []row {
-	k := &kusto{t, append(kustoToken.FindAllString(query, -1), ""), metrics}
+func evaluate(t *testing.T, query string, tables map[string][]row) []row {
+	k := &kusto{t, append(kustoToken.FindAllString(query, -1), ""), tables}
 	rows := k.query()
 	k.expect("")
 	return rows
@@ -65,8 +65,12 @@ func (k *kusto) query() (rows []row) {
 		k.list(func() { rows = append(rows, row{column: k.operand()(nil)}) })
 		k.expect("]")
 	} else {
-		k.expect("AppMetrics")
-		rows = slices.Clone(k.metrics)
+		name := k.next()
+		table, found := k.tables[name]
+		if !found {
+			k.t.Fatalf("unsupported Kusto: the table %s", name)
+		}
+		rows = slices.Clone(table)
 	}
 	for k.accept("|") {
 		switch {

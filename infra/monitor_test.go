@@ -2,6 +2,9 @@ package infra_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -53,14 +56,15 @@ func logAlerts(t *testing.T) map[string]string {
 	return queries
 }
 
-// monitor is a fake Azure Monitor: it stores the processes' metrics, and evaluates the log alerts.
+// monitor is a fake Azure Monitor: it stores the processes' metrics and the workers' warnings, and evaluates the log alerts.
 type monitor struct {
 	t       *testing.T
 	f       *fixture.Fixture
 	queries map[string]string
 
-	mu   sync.Mutex
-	rows []row
+	mu     sync.Mutex
+	rows   []row // the table AppMetrics
+	traces []row // the table AppTraces
 }
 
 // provider returns the meter provider of a process. It exports every minute until the returned function is called.
@@ -118,14 +122,34 @@ func eachPoint[N int64 | float64](points []metricdata.DataPoint[N], add func(flo
 	}
 }
 
+// logger returns a worker's logger, which writes to the fixture's log too.
+func (m *monitor) logger(console *slog.Logger) *slog.Logger {
+	return slog.New(slog.NewMultiHandler(console.Handler(), slog.NewJSONHandler(m, &slog.HandlerOptions{Level: slog.LevelWarn})))
+}
+
+// Write adds a log line in JSON as the row that the Collector would export.
+func (m *monitor) Write(line []byte) (int, error) {
+	var attributes map[string]any
+	err := json.Unmarshal(line, &attributes)
+	properties := map[string]string{}
+	for name, value := range attributes {
+		properties[name] = fmt.Sprint(value)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.traces = append(m.traces, row{"TimeGenerated": float64(time.Now().Unix()), "Message": properties[slog.MessageKey], "Properties": properties})
+	return len(line), err
+}
+
 // next waits for the next evaluation, and returns the alerts that fire.
 func (m *monitor) next() (firing []string) {
 	time.Sleep(frequency)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rows = slices.DeleteFunc(m.rows, func(r row) bool { return r["TimeGenerated"].(float64) <= float64(time.Now().Add(-window).Unix()) })
+	expired := func(r row) bool { return r["TimeGenerated"].(float64) <= float64(time.Now().Add(-window).Unix()) }
+	m.rows, m.traces = slices.DeleteFunc(m.rows, expired), slices.DeleteFunc(m.traces, expired)
 	for _, name := range slices.Sorted(maps.Keys(m.queries)) {
-		if len(evaluate(m.t, m.queries[name], m.rows)) > 0 {
+		if len(evaluate(m.t, m.queries[name], map[string][]row{"AppMetrics": m.rows, "AppTraces": m.traces})) > 0 {
 			firing = append(firing, name)
 		}
 	}

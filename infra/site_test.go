@@ -58,7 +58,7 @@ func (s *site) workerConfig(id string, flags ...string) oneeffect.Config {
 	deps := services.Connect(s.Fixture, &at, id)
 	cfg, err := oneeffect.ConfigFromArgs(append(flags, "-id="+id, "-pause-poll=1m"))
 	s.Must(err)
-	cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey, cfg.Logger = at.ConnectionString, at.Endpoint, at.CosmosKey, deps.Log
+	cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey, cfg.Logger = at.ConnectionString, at.Endpoint, at.CosmosKey, s.logger(deps.Log)
 	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, deps.HTTPTransport
 	return cfg
 }
@@ -89,6 +89,24 @@ func (s *site) startWorker(id string) (stop func()) {
 		stopWorker()
 		stopExports()
 	}
+}
+
+// schedule replaces the worker with one whose only handler has a schedule.
+func (s *site) schedule(expression string, missed oneeffect.Missed) {
+	s.dropWorker()
+	w := oneeffect.NewWorker(s.workerConfig("scheduler", "-queue=orders", "-format=json", "-key=.messageId"))
+	bill := func(context.Context, oneeffect.Task[oneeffect.Occurrence]) (int, error) { return 0, nil }
+	oneeffect.Handle(w, "bill", oneeffect.Idempotent(24*time.Hour), bill, oneeffect.WithSchedule(expression, "", missed))
+	s.stopWorker = s.Go(w.Run)
+	time.Sleep(time.Second)
+}
+
+// skipTimes leaves a daily schedule without a worker for longer than a time may be late.
+func (s *site) skipTimes(missed oneeffect.Missed) {
+	s.schedule("@daily", missed)
+	s.stopWorker()
+	time.Sleep(23 * 24 * time.Hour)
+	s.schedule("@daily", missed)
 }
 
 // dropWorker stops the worker in a test of another process, so that only that process can cause an alert.

@@ -242,7 +242,8 @@ func (s *site) playEveryIncident() {
 	alerts := s.alerts()
 	expect(s.t, alerts["no heartbeat"], `"oneeffect.worker"`, `"oneeffect.orchestrator"`, `"oneeffect.projector"`)
 	alerts["outbox age"] = strings.Replace(alerts["outbox age"], " or "+containerOutbox, "", 1)
-	delete(alerts, "overdue claims") // only a standalone worker exports this alert's metric, and only after five minutes
+	delete(alerts, "overdue claims")        // only a standalone worker exports this alert's metric, and only after five minutes
+	delete(alerts, "schedule misses times") // only a standalone worker has schedules
 	documented := s.documentedQueries()
 	// Remove the dimension "step" from the query, because only a task with several steps has it. traceWorkflow checks
 	// that dimension.

@@ -106,7 +106,11 @@ func TestProject_UsesEverythingExisting(t *testing.T) {
 	expect(t, app(t, resources, "ca-"+label+"-otel"), theirs("environment"), "<theirs-insights.ConnectionString>")
 	expect(t, env["AZURE_KEY_VAULT_ENDPOINT"]+tree["azure.yaml"], "<theirs-vault.vaultUri>", "resourceName: ${ONEEFFECT_APP_NAME}")
 	for _, r := range agree.OfType(resources, "scheduledQueryRules") {
-		expect(t, encode(t, r), "<theirs-insights.WorkspaceResourceId>", "AppMetrics | where AppRoleName == '"+label+".worker'", `!\"oneeffect.worker\"`)
+		table := "AppMetrics"
+		if strings.HasPrefix(r.Name, "schedule") {
+			table = "AppTraces"
+		}
+		expect(t, encode(t, r), "<theirs-insights.WorkspaceResourceId>", table+" | where AppRoleName == '"+label+".worker'", `!\"oneeffect.worker\"`)
 	}
 	if problems := agree.Undocumented(resources); len(problems) > 0 {
 		t.Error(problems)

@@ -217,7 +217,7 @@ resource storeThrottles 'Microsoft.Insights/metricAlerts@2018-03-01' = {
 
 // The cloud role is service.namespace and service.name.
 var cloudRoles = join(map(services, s => '"${empty(serviceNamespace) ? 'oneeffect' : serviceNamespace}.${s}"'), ', ')
-var ownMetrics = empty(serviceNamespace) ? 'AppMetrics' : 'AppMetrics | where AppRoleName == \'${serviceNamespace}.worker\''
+var ownRows = empty(serviceNamespace) ? '' : ' | where AppRoleName == \'${serviceNamespace}.worker\''
 var silenceMinutes = hourlyHeartbeat ? 70 : 10
 
 // Azure prices a log alert by its frequency. Consecutive windows overlap by at least ten minutes, so that
@@ -304,6 +304,17 @@ AppMetrics
 '''
   }
   {
+    name: 'schedule misses times'
+    severity: 2
+    description: 'For five minutes, the workers have failed to read a schedule or to start its task. Or a schedule that should run every missed time has skipped one. Run taskctl schedules. The warning that Message names gives the cause.'
+    query: '''
+AppTraces
+| where Message == 'schedule cannot start its tasks yet' or Message == 'scheduled times skipped' and tostring(Properties['missed']) == 'all'
+| summarize Minutes = dcount(bin(TimeGenerated, 1m)) by Message, TaskType = tostring(Properties['type'])
+| where Minutes >= 5 or Message == 'scheduled times skipped'
+'''
+  }
+  {
     name: 'fenced claims'
     severity: 2
     description: 'More than ten writes in ${warningWindowMinutes} minutes came from workers whose lease had been taken over.'
@@ -341,7 +352,7 @@ resource logAlerts 'Microsoft.Insights/scheduledQueryRules@2022-06-15' = [for ru
     criteria: {
       allOf: [
         {
-          query: replace(rule.query, 'AppMetrics', ownMetrics)
+          query: replace(replace(rule.query, 'AppMetrics', 'AppMetrics${ownRows}'), 'AppTraces', 'AppTraces${ownRows}')
           timeAggregation: 'Count'
           operator: 'GreaterThan'
           threshold: 0

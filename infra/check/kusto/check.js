@@ -9,7 +9,7 @@ const { GlobalState, KustoCode, Symbols } = Kusto.Language;
 const scopes = {
   workspace: database(
     "TimeGenerated: datetime, Name: string, Properties: dynamic, ItemCount: int, OperationId: string, AppRoleName: string, AppRoleInstance: string",
-    { AppMetrics: "Sum: real", AppRequests: "DurationMs: real, Success: bool" },
+    { AppMetrics: "Sum: real", AppRequests: "DurationMs: real, Success: bool", AppTraces: "Message: string" },
   ),
   insights: database(
     "timestamp: datetime, customDimensions: dynamic, operation_Id: string, operation_ParentId: string, cloud_RoleName: string, cloud_RoleInstance: string",

@@ -217,7 +217,7 @@ func (r *Runner) write(ctx context.Context, next Item, why string) error {
 	err := r.use(r.Store.Write(ctx, r.Type, Stored{Item: next, ETag: r.item.ETag}))
 	if err == nil && skipped > 0 {
 		r.Log.LogAttrs(ctx, slog.LevelWarn, "scheduled times skipped", slog.Int("count", skipped), slog.String("key", Key(r.Type, next.Skips[len(next.Skips)-1].Due)), slog.String("cause", why),
-			slog.String("remedy", "taskctl schedules lists the skipped times, and how to run those that are needed"))
+			slog.String("missed", next.Missed), slog.String("remedy", "taskctl schedules lists the skipped times, and how to run those that are needed"))
 	}
 	return err
 }
