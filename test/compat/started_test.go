@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect/measure"
 )
 
-// accounts has an exclusive handler with a label, and one whose schedule lacks its minute.
+// accounts has an exclusive handler with a label, and one that runs every 20 minutes, from the minute that a test sets.
 const accounts = `
 - type: seats
   request: { url: "${API}/seats", timeout: 10s }
@@ -20,7 +22,7 @@ const accounts = `
   limits: { exclusive: '"account:" + .payload.account' }
   labels: { account: .payload.account }
 - type: bill
-  schedule: { cron: "%d * * * *", missed: all }
+  schedule: { cron: "%d-59/20 * * * *", missed: all }
   request: { url: "${API}/bill", timeout: 10s, json: '{name: .payload.due}' }
   idempotency: { honoured: false }
   result: /id
@@ -31,13 +33,14 @@ func TestInProgress_StartsSchedulesKeysAndLabels(t *testing.T) {
 }
 
 // One version leaves started tasks that are finished, queued, holding an exclusive key and waiting for it, and a
-// schedule that has run once. The other version repeats the starts, and takes over two hours later. No call is
+// schedule that has run once. The other version repeats the starts, and takes over two times later. No call is
 // idempotent, so any repeat shows.
 func testAccounts(t *testing.T, release, from, to version) {
 	s := newSystem(t)
-	due := time.Now().UTC().Add(30 * time.Minute).Truncate(time.Minute)
-	bill := func(hour time.Duration) string { return "bill/" + due.Add(hour*time.Hour).Format(time.RFC3339) }
-	s.handlers = fmt.Sprintf(accounts, due.Minute())
+	const period = 20 * time.Minute // the emulator's clock must stay within the two hours for which the SDK signs a token
+	due := time.Now().UTC().Add(period / 2).Truncate(time.Minute)
+	bill := func(n time.Duration) string { return "bill/" + due.Add(n*period).Format(time.RFC3339) }
+	s.handlers = fmt.Sprintf(accounts, due.Minute()%20)
 	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
 	s.taskctl(release, "setup")
 	consume := func(v version) *measure.Server {
@@ -54,7 +57,7 @@ func testAccounts(t *testing.T, release, from, to version) {
 	s.startSeats(from, "done", "42", false)
 	s.awaitJobs("COMPLETED", "seats/done")
 	s.stop(worker)
-	s.jump("1h")
+	s.jump(period.String())
 	worker = consume(from)
 	s.awaitJobs("COMPLETED", "bill/bill@"+due.Format(time.RFC3339))
 	s.startSeats(from, "holder", "42", false)
@@ -65,7 +68,7 @@ func testAccounts(t *testing.T, release, from, to version) {
 	s.startSeats(from, "queued", "43", false)
 
 	s.fail(nil)
-	s.jump("2h")
+	s.jump((2 * period).String())
 	consume(to)
 	for name, account := range map[string]string{"done": "42", "holder": "42", "waiter": "42", "queued": "43"} {
 		s.startSeats(to, name, account, true)
@@ -74,8 +77,13 @@ func testAccounts(t *testing.T, release, from, to version) {
 	s.awaitJob("seats/later", waits)
 	s.awaitJobs("COMPLETED", "seats/queued")
 	s.awaitCalls(bill(1), bill(2))
+	s.eventually(func() (bool, string) {
+		unscheduled := func(m *azservicebus.ReceivedMessage) bool { return m.State != azservicebus.MessageStateScheduled }
+		return !slices.ContainsFunc(s.peek("jobs", false), unscheduled), "a waiter's message is not scheduled"
+	})
 	s.wantCalls(0, "seats/waiter", "seats/later")
 	s.taskctl(to, "resolve", "holder", "--queue=jobs", "--result-ref=x", "--reason=found")
+	s.jump("2m") // a waiter's message returns at least every 90 seconds
 	s.awaitJobs("COMPLETED", "seats/waiter", "seats/later")
 	s.awaitEmpty("jobs")
 
