@@ -141,7 +141,7 @@ func (d *documents) idleUntil() time.Time {
 		case w != nil:
 			ends = append(ends, w.Until)
 		case awaitsKey(c, d.claims):
-			ends = append(ends, c.ExclusionWait().Until)
+			ends = append(ends, c.Exclusion.Wait.Until)
 		case inProgress(c) && !awaitsChild(c, d.claims):
 			return time.Time{}
 		}

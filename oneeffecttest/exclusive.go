@@ -19,7 +19,7 @@ const (
 
 // awaitsKey reports whether a task has nothing to do until the holder of its exclusive key ends, or its wait does.
 func awaitsKey(c claim.Claim, claims []claim.Claim) bool {
-	return c.ExclusionWait() != nil && slices.ContainsFunc(claims, func(holder claim.Claim) bool {
+	return c.Excluded() && slices.ContainsFunc(claims, func(holder claim.Claim) bool {
 		return holder.Exclusion.Key == c.Exclusion.Key && (exclusive.BlocksKey(&holder) || inProgress(holder) && holder.Exclusion.Wait.Holder == "")
 	})
 }

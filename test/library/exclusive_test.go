@@ -109,7 +109,7 @@ func TestExclusive_WaiterFailsAtItsDeadline(t *testing.T) {
 			stored, err := b.OpenCosmos("reader").Claims().Record(branchID("2")).Read(b.Context())
 			b.Must(err)
 			c := &stored.Claim
-			if _, overdue := stored.Overdue(claim.Circumstances{Now: time.Now()}); overdue || !c.Unstarted() || !c.NotBefore.IsZero() || c.Fence != 1 || c.Starts != 0 || c.ExclusionWait().Holder != branchID("1") {
+			if _, overdue := stored.Overdue(claim.Circumstances{Now: time.Now()}); overdue || !c.Unstarted() || !c.NotBefore.IsZero() || c.Fence != 1 || c.Starts != 0 || !c.Excluded() || c.Exclusion.Wait.Holder != branchID("1") {
 				b.t.Fatalf("overdue: %t; got the waiter %+v", overdue, c)
 			}
 		}

@@ -236,7 +236,7 @@ func (x *keySearch) expandMessages(r rival, t rivalState) {
 		d.account = uint8(slices.Index(accounts, c.Fingerprint))
 	}
 	switch {
-	case c != nil && c.ExclusionWait() != nil:
+	case c != nil && c.Excluded():
 		start(possible, "a duplicate of", d)
 		start(needed, "a retry of", keyDelivery{task: r, account: d.account, retry: true})
 		if x.mayFail(r) {

@@ -106,7 +106,7 @@ var keyMutants = []keyMutant{
 		}
 	}},
 	{description: "a waiter's attempt counts as a call", scenario: aRepair, want: waiterInDoubt, written: func(c *claim.Claim) {
-		if c.ExclusionWait() != nil {
+		if c.Excluded() {
 			c.Pending.Unrecorded = 1
 		}
 	}},

@@ -99,13 +99,13 @@ var exclusiveMutants = []mutant{
 		"core/exclusive.TestLeave_DeletesOnlyItsOwnFreeItem",
 	},
 	{
-		"X5", "a worker without the option ignores the claim's key", "core/worker/exclusive.go",
-		`case c.Exclusion.Key == "":`, `case c.Exclusion.Key == "" || a.handler.Exclusive == nil:`,
+		"X5", "a worker without the option ignores the claim's key", "core/exclusive/turn.go",
+		`case c.Exclusion.Key == "":`, `case c.Exclusion.Key == "" || !t.declared():`,
 		keysModelTest,
 	},
 	{
 		"X5", "a task without a key continues after its pending step", "core/worker/admission.go",
-		`a.lacksKey(step.Name)`, `""`,
+		`a.turn.Bars(step.Name)`, `""`,
 		keysModelTest,
 	},
 	{
@@ -120,7 +120,8 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"X6", "the end of a wait does not record that a call may follow", "core/claim/exclusive.go",
-		`c.StartAttempt()`, ``,
+		`message.Latest(c.Deadline, deadline)
+		c.StartAttempt()`, `message.Latest(c.Deadline, deadline)`,
 		"core/claim.TestExclusionWait_IsRefreshedAndEnded",
 	},
 	{
@@ -139,8 +140,8 @@ var exclusiveMutants = []mutant{
 		"core/claim.TestResolve_RefusesOneStepAfterAStaleRead",
 	},
 	{
-		"X8", "a child takes a key below an ancestor's", "core/worker/exclusive.go",
-		`if r.hasKey {`, `if false {`,
+		"X8", "a child takes a key below an ancestor's", "core/exclusive/turn.go",
+		`if above != "" {`, `if false {`,
 		"../test/library.TestExclusive_RejectsAChildBelowAKey",
 	},
 }

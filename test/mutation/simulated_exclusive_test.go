@@ -35,8 +35,8 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `return !c.HalfDone()`, replacement: `return c.Effect() == journal.EffectNone`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "APART", description: "a replay does not wait for its exclusive key", file: "core/worker/exclusive.go",
-		original: `case a.exclusion.item.Holder == c.ID:`, replacement: `case a.exclusion.item.Holder == c.ID, c.Run > 1:`,
+		invariants: only + "APART", description: "a replay does not wait for its exclusive key", file: "core/exclusive/turn.go",
+		original: `case t.item.Holder == c.ID:`, replacement: `case t.item.Holder == c.ID, c.Run > 1:`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FRESH", description: "a replay continues with what it read before it freed its exclusive key", file: "core/claim/exclusive.go",

@@ -32,7 +32,7 @@ var roundHistoryMutants = []promiseMutant{
 	}, "worker-signals,signal-repeats"},
 	{mutant{
 		invariants: only + "REACHED", description: "a waiting claim is not in the key index", file: "core/worker/workflow_wakeup.go",
-		original: `return a.indexKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
+		original: `return a.indexBusinessKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
 	}, "worker-signals,type-from,envelopes,signal-streams"},
 	{mutant{
 		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "operate/operator/former_signal.go",

@@ -244,11 +244,8 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 // start takes the claim for a new attempt, with a new owner and fencing token.
 func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
-	if next.Exclusion.Wait.Holder == "" { // a waiter makes no call before EndExclusionWait (exclusive/X6)
-		next.StartAttempt()
-	}
+	next.beginAttempt(&a.req)
 	next.noteFirstMessage(a.req.Origin)
-	next.noteExclusiveKey(a.req.ExclusiveKey)
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
 		next.Attempts[n-1].Lease = old.LeaseSeconds
 	}

@@ -235,7 +235,7 @@ const (
 	WaitMessage        = "message" // a signal has arrived before the task's message: see AwaitsMessage
 	WaitChildren       = "children"
 	WaitQueued         = "queued"    // no worker has received the message of a child or a start
-	WaitExclusive      = "exclusive" // another task has its key: see Claim.ExclusionWait
+	WaitExclusive      = "exclusive" // another task has its key: see Claim.Excluded
 	WaitNoHandler      = "no-handler"
 	WaitHandlerChanged = "handler-changed"
 )

@@ -19,8 +19,8 @@ type Deadlines struct {
 // DeadlineOf returns when a task stops waiting. Workers enforce this deadline, and the API shows it. c is the
 // task's claim, or nil.
 func (d Deadlines) DeadlineOf(c *Claim, now time.Time) time.Time {
-	if wait := c.ExclusionWait(); wait != nil {
-		return d.Pause.Deadline(wait.Until, now, cmp.Or(d.Length, message.DefaultDeadline))
+	if c.Excluded() {
+		return d.Pause.Deadline(c.Exclusion.Wait.Until, now, cmp.Or(d.Length, message.DefaultDeadline))
 	}
 	if c != nil && c.WaitingFor() != nil {
 		return d.DeadlineFor(c.WaitingFor().Reason, c, now)

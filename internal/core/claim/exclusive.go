@@ -23,24 +23,30 @@ const ExclusionWaitRefresh = 10 * time.Minute
 // ErrStaleRead explains why a task with HasStaleRead does not continue.
 var ErrStaleRead = errors.New("it freed its exclusive key when it failed, so another task may have changed what its read-only steps have read")
 
-// noteExclusiveKey stores the key of a claim that has none. A call that was made without the key is settled first (exclusive/X5).
-func (c *Claim) noteExclusiveKey(key string) {
+// beginAttempt records that the new holder may call, unless the task waits for its key: then it makes no call before
+// EndExclusionWait (exclusive/X6). A claim without a key gets the request's, once the calls that were made without it are
+// settled (exclusive/X5).
+func (c *Claim) beginAttempt(r *Request) {
+	if c.Exclusion.Wait.Holder == "" {
+		c.StartAttempt()
+	}
 	if c.Exclusion.Key == "" && !c.Unsettled() {
-		c.Exclusion.Key = key
+		c.Exclusion.Key = r.ExclusiveKey
 	}
 }
 
-// ExclusionWait returns the task's wait for its exclusive key, or nil if it waits for something else or not at all. c may be nil.
-func (c *Claim) ExclusionWait() *journal.ExclusionWait {
-	if c == nil || c.Phase() != PhaseExcluded {
-		return nil
-	}
-	return &c.Exclusion.Wait
+// exclude records the task's wait for its key, and returns what the claim then waits for.
+func (c *Claim) exclude(wait journal.ExclusionWait) Waiting {
+	c.Exclusion.Wait = wait
+	return Waiting{Reason: WaitExclusive, Description: DescribeExclusionWait(wait.Holder), Fence: c.Fence}
 }
+
+// Excluded reports whether the task waits for its exclusive key, as Exclusion.Wait describes. c may be nil.
+func (c *Claim) Excluded() bool { return c != nil && c.Phase() == PhaseExcluded }
 
 // WaitsUntil returns when the task's wait for its exclusive key times out, or else Claim.NotBefore.
 func (c *Claim) WaitsUntil() time.Time {
-	if c.ExclusionWait() != nil {
+	if c.Excluded() {
 		return c.Exclusion.Wait.Until
 	}
 	return c.NotBefore
@@ -79,8 +85,7 @@ func (l *Lease) EndExclusionWait(ctx context.Context, deadline time.Time) error 
 // ExclusionWaitRefresh old. c is a version of that claim.
 func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder string, now time.Time) error {
 	outdated := func(c *Claim) bool {
-		w := c.ExclusionWait()
-		return w != nil && (w.Holder != holder || now.Sub(w.At) >= ExclusionWaitRefresh)
+		return c.Excluded() && (c.Exclusion.Wait.Holder != holder || now.Sub(c.Exclusion.Wait.At) >= ExclusionWaitRefresh)
 	}
 	if !outdated(c) {
 		return nil
@@ -91,7 +96,7 @@ func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder str
 		}
 		next := *current
 		next.Exclusion.Wait.Holder, next.Exclusion.Wait.At = holder, now
-		next.Waiting = &Waiting{Reason: WaitExclusive, Description: DescribeExclusionWait(holder), Fence: next.Fence}
+		next.Waiting = new(next.exclude(next.Exclusion.Wait))
 		return next, true, nil
 	})
 	if err != nil {

@@ -71,7 +71,7 @@ func TestClaim_ReportsItsExclusiveKey(t *testing.T) {
 		{name: "a read without a key", claim: held(hasRead, failed)},
 	} {
 		c := test.claim
-		if waits := c.ExclusionWait() != nil; waits != test.waits || exclusive.BlocksKey(c) != test.blocks || c.HasStaleRead() != test.stale {
+		if waits := c.Excluded(); waits != test.waits || exclusive.BlocksKey(c) != test.blocks || c.HasStaleRead() != test.stale {
 			t.Errorf("%s: waits %t, blocks %t, stale %t; want %t, %t, %t", test.name, waits, exclusive.BlocksKey(c), c.HasStaleRead(), test.waits, test.blocks, test.stale)
 		}
 	}
@@ -144,7 +144,7 @@ func TestExclusionWait_IsRefreshedAndEnded(t *testing.T) {
 		}{{"a", claim.ExclusionWaitRefresh - time.Second, false}, {"a", claim.ExclusionWaitRefresh, true}, {"b", claim.ExclusionWaitRefresh, true}} {
 			before := w.stored()
 			w.Must(m.RefreshExclusionWait(t.Context(), &before.Claim, test.holder, start.Add(test.after)))
-			if s := w.stored(); (s.ETag != before.ETag) != test.writes || s.Claim.ExclusionWait().Holder != test.holder || s.Claim.Fence != 1 || s.Claim.InDoubt() {
+			if s := w.stored(); (s.ETag != before.ETag) != test.writes || !s.Claim.Excluded() || s.Claim.Exclusion.Wait.Holder != test.holder || s.Claim.Fence != 1 || s.Claim.InDoubt() {
 				t.Errorf("%+v: got %+v", test, s)
 			}
 		}

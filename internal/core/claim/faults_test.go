@@ -97,7 +97,7 @@ func TestFaults_NeverGiveTwoHolders(t *testing.T) {
 // worker requests the claim until it is completed.
 func (r *observer) worker(ctx context.Context, d *claim.Manager, name string, random *rand.Rand) {
 	for range 4000 {
-		lease, v, err := d.Acquire(ctx, task(again, func(a *claim.Request) { a.Key.Length = 10_000 * time.Hour }))
+		lease, v, err := d.Acquire(ctx, task(again, func(a *claim.Request) { a.KeyWindow.Length = 10_000 * time.Hour }))
 		switch {
 		case err != nil:
 			time.Sleep(10 * time.Second)

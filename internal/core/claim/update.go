@@ -43,7 +43,7 @@ func (c *Claim) Release(p journal.Pause) {
 	waiting := Waiting{Reason: WaitRetrying, Description: p.Description, Fence: c.Fence}
 	switch {
 	case p.ExclusionWait != nil:
-		waiting.Reason, c.Exclusion.Wait = WaitExclusive, *p.ExclusionWait
+		waiting = c.exclude(*p.ExclusionWait)
 	case p.HandlerChanged:
 		waiting.Reason = WaitHandlerChanged
 	case p.Suspended && c.Workflow.Wait.Awaited() != nil:

@@ -81,6 +81,9 @@ type Delivery struct {
 	Shutdown <-chan struct{}   // closed when the process is asked to stop; may be nil
 }
 
+// Fresh reports whether the message is not a retry, either scheduled or in place. Service Bus may have redelivered it.
+func (d Delivery) Fresh() bool { return d.OriginalID == d.MessageID && d.Retries == 0 }
+
 // Stopping reports whether the process has been asked to stop. The handler's context
 // is cancelled later, at the end of the grace period.
 func (d Delivery) Stopping() bool {

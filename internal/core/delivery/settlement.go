@@ -69,20 +69,9 @@ const (
 	Leave
 )
 
+// String returns the value of the attribute "settlement" in logs and metrics.
 func (a Action) String() string {
-	switch a {
-	case Complete:
-		return "complete"
-	case Abandon:
-		return "abandon"
-	case DeadLetter:
-		return "dead-letter"
-	case ScheduleRetry:
-		return "copy later"
-	case Leave:
-		return "leave"
-	}
-	return "undecided"
+	return [...]string{"undecided", "complete", "abandon", "dead-letter", "copy later", "leave"}[a]
 }
 
 // Done returns the settlement that completes the message.

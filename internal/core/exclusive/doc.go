@@ -6,6 +6,9 @@
 //	acquire the claim ─▶ read the item ─▶ read its holder's claim ─▶ write the item ─▶ run
 //	                                       └─ the key is not free: release the claim, and wait
 //
+// Turn has that sequence for one delivery, and the worker calls it as one of its gates. Keys reads and writes the items.
+// Package claim only stores a task's key and its wait, in the claim's own conditional writes.
+//
 // A failed holder can come back through a replay, just as another task finds its key free. Both then write the item
 // with the ETag that they have read, and only one succeeds.
 //

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
@@ -51,9 +52,11 @@ type Permit interface {
 	Done()
 }
 
-// admit reports whether this delivery may go on to acquire the task's claim. If not, it also returns the settlement
-// for the message, which is usually a retry.
-func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
+// admission is the gate of pauses, circuit breakers and limits, which asks Worker.Admission for the attempt's permit. It
+// also postpones a task that this worker has no handler for, or whose handler needs a later database format.
+type admission struct{ *attempt }
+
+func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
 		// Leave the task to a worker that has its handler. A message that the reconciler has resent (a.redundant) is
@@ -78,30 +81,33 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 		return a.postpone(ctx, handlerBackoff, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
 	}
 	if expired || a.Admission == nil {
-		a.admitsLate = a.Admission != nil
 		return later, true // even if the message is past its notAfter, the claim may allow a run; acquire decides
 	}
-	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery, a); a.permit != nil {
-		return later, true
-	}
-	if a.admitExpired(ctx, later.Delay) {
+	a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery, a.attempt)
+	a.refusedFor = max(later.Delay, time.Second)
+	if a.permit != nil || a.expiredUnstarted(ctx) { // an expired message is dead-lettered now, not after the pause or outage
 		return later, true
 	}
 	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
-// admitAcquired requests the permit for a task whose claim is already acquired. It is needed if the message is past its
-// notAfter, because admit then requests no permit. The task still runs if its claim has a later notAfter. That happens
-// when a workflow that has waited for weeks is replayed.
-func (a *attempt) admitAcquired(ctx context.Context) {
-	current := a.lease.Claim()
-	a.task.Deadline = a.deadline(&current)
-	if a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery, a); a.permit == nil {
-		// The task must wait, so skip its call and retry after a second. The retry message carries the claim's later
-		// notAfter, so it goes through the usual admission in admit. The rest of the wait is decided there.
-		a.permit = closedPermit{time.Second}
+// start requests the permit if admit has not, because the message is past its notAfter. The task still runs if its claim
+// has a later notAfter. That happens when a workflow that has waited for weeks is replayed.
+func (a admission) start(ctx context.Context) journal.Decision {
+	if a.Admission != nil && a.refusedFor == 0 {
+		a.task.Deadline = a.deadline(new(a.lease.Claim()))
+		a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery, a.attempt)
+		// Without a permit, the task is retried after a second. The retry message carries the claim's later notAfter, so
+		// admit decides the rest of the wait.
+		a.refusedFor = time.Second
 	}
+	return proceed
+}
+
+func (a admission) leave(_ context.Context, state claim.State, _ error) claim.State {
+	a.returnPermit()
+	return state
 }
 
 // briefWait is a threshold for heldBack. If an idempotent step has waited longer than this for the rate limit that all
@@ -111,17 +117,21 @@ const briefWait = 250 * time.Millisecond
 // heldBack waits for the rate limit. It reports whether the step's call or poll must be skipped, for example because of
 // a pause or an outage. If so, o is the outcome of the skipped request.
 func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Observation, held bool) {
-	if why := a.lacksKey(step.Name); why != "" {
+	why := a.turn.Bars(step.Name)
+	if why == "" && a.makesWay() {
+		why = "another task must run alone in this worker"
+	}
+	if why != "" {
 		o = skipped(why)
 		o.After = time.Second
 		return o, true
 	}
-	if o, held = a.makesWay(); held || a.permit == nil {
-		return o, held
+	wait, began := a.refusedFor, time.Now()
+	if a.permit != nil {
+		a.permit.SetDeadline(a.deadline(new(a.lease.Claim())))
+		wait = a.permit.Before(ctx, step)
 	}
-	current, began := a.lease.Claim(), time.Now()
-	a.permit.SetDeadline(a.deadline(&current))
-	if wait := a.permit.Before(ctx, step); wait > 0 {
+	if wait > 0 {
 		o = skipped("the task type is paused or rate-limited, or a downstream that the task needs is unavailable")
 		o.After, a.deferred = wait, true
 		return o, true

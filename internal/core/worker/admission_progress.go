@@ -19,26 +19,21 @@ type Progress interface {
 	LastCall(ctx context.Context, by time.Time) (time.Time, error)
 }
 
-// preview is the result of reading a claim without acquiring it.
-type preview struct {
-	claim *claim.Claim // nil if none exists
-	err   error
-}
-
-func (a *attempt) previewClaim(ctx context.Context) (*claim.Claim, error) {
+// PreviewClaim returns the task's claim, or nil, without acquiring it. Only its first call reads the claim.
+func (a *attempt) PreviewClaim(ctx context.Context) (*claim.Claim, error) {
 	if a.preview == nil {
 		c, err := a.readClaim(ctx)
-		a.preview = &preview{c, err}
+		a.preview = func() (*claim.Claim, error) { return c, err }
 	}
-	return a.preview.claim, a.preview.err
+	return a.preview()
 }
 
 // PendingStep implements [Progress].
 func (a *attempt) PendingStep(ctx context.Context) (_ handler.Step, deadline time.Time, ok bool) {
-	if d := &a.delivery; d.OriginalID == d.MessageID && d.Retries == 0 { // a new message rarely has a claim
+	if a.delivery.Fresh() { // a new message rarely has a claim
 		return handler.Step{}, deadline, false
 	}
-	c, err := a.previewClaim(ctx)
+	c, err := a.PreviewClaim(ctx)
 	if err != nil || c == nil || c.Workflow == nil || c.Run < a.task.Run {
 		return handler.Step{}, deadline, false
 	}
@@ -63,7 +58,7 @@ func (a *attempt) LastCall(ctx context.Context, by time.Time) (time.Time, error)
 	if a.handler.Workflow == nil && (a.keyWindow.Length == 0 || first && earliest.After(by)) {
 		return time.Time{}, nil
 	}
-	c, err := a.previewClaim(ctx)
+	c, err := a.PreviewClaim(ctx)
 	if err != nil || c == nil {
 		return time.Time{}, err
 	}

@@ -3,10 +3,8 @@ package worker
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/core/journal"
 )
 
 // A task that kills its worker interrupts every task that runs beside it, and they are all redelivered together. So
@@ -22,17 +20,12 @@ func (a *attempt) retryAlone(ctx context.Context) delivery.Settlement {
 
 // makesWay is called before each call or poll, and keeps a task of many steps from holding up its process. It reports
 // whether to skip the request, because another task waits to run alone. An attempt's first request is always made.
-func (a *attempt) makesWay() (o journal.Observation, skips bool) {
+func (a *attempt) makesWay() bool {
 	if a.called.Effect == "" {
-		return o, false
+		return false
 	}
 	if a.flow != nil { // the workflow has stored a step since it acquired the claim, which reset its interruptions
 		a.delivery.Slot.Share()
 	}
-	if !a.delivery.Slot.Displaced() {
-		return o, false
-	}
-	o = skipped("another task must run alone in this worker")
-	o.After = time.Second
-	return o, true
+	return a.delivery.Slot.Displaced()
 }

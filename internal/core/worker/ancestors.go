@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,26 +28,33 @@ const (
 func (a *attempt) checkAncestors(ctx context.Context) string {
 	// Reads that took too long are repeated only once, so that a slow Cosmos DB does not stop every child.
 	for range 2 {
-		parent := a.lease.Claim().Parent
-		if parent == nil || time.Since(a.ancestorsReadAt) < ancestorValidity {
+		if a.lease.Claim().Parent == nil || time.Since(a.ancestorsReadAt) < ancestorValidity {
 			break
 		}
-		oldest := time.Now()
-		for level := 0; parent != nil && level < handler.MaxChildLevels; level++ {
-			r := a.ancestors.read(ctx, a.Claims, parent.ID)
-			switch {
-			case r.err != nil:
-				return "could not check whether a task above this child is cancelled: " + r.err.Error()
-			case r.stopped:
-				return fmt.Sprintf("task %s above this child is cancelled: if that cancel was interrupted, repeat it", parent.ID)
-			case r.sentAt.Before(oldest):
-				oldest = r.sentAt
-			}
-			parent = r.parent
+		stopped, readAt, err := a.FindAncestor(ctx, (*claim.Claim).Stopped)
+		switch {
+		case err != nil:
+			return "could not check whether a task above this child is cancelled: " + err.Error()
+		case stopped != "":
+			return fmt.Sprintf("task %s above this child is cancelled: if that cancel was interrupted, repeat it", stopped)
 		}
-		a.ancestorsReadAt = oldest
+		a.ancestorsReadAt = readAt
 	}
 	return ""
+}
+
+// FindAncestor returns the id of the nearest task above this one whose claim matches, or "". readAt is when the oldest of
+// its reads was sent. A missing claim ends the search.
+func (a *attempt) FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (id string, readAt time.Time, err error) {
+	readAt = time.Now()
+	for level, parent := 0, a.lease.Claim().Parent; parent != nil && level < handler.MaxChildLevels; level++ {
+		r := a.ancestors.read(ctx, a.Claims, parent.ID)
+		if r.err != nil || matches(r.claim) {
+			return parent.ID, readAt, r.err
+		}
+		parent, readAt = r.claim.Parent, slices.MinFunc([]time.Time{readAt, r.sentAt}, time.Time.Compare)
+	}
+	return "", readAt, nil
 }
 
 // ancestorReads has the running and recent reads of a process. The zero value is ready for use.
@@ -54,15 +63,13 @@ type ancestorReads struct {
 	byID map[string]*ancestorRead
 }
 
-// ancestorRead is one read of a claim on the primary replica. A missing claim is not stopped.
+// ancestorRead is one read of a claim on the primary replica.
 type ancestorRead struct {
 	sentAt time.Time
 	done   chan struct{} // closed once the fields below are set
 
-	stopped bool
-	hasKey  bool // the task has an exclusive key
-	parent  *claim.Parent
-	err     error
+	claim *claim.Claim // zero if it does not exist
+	err   error
 }
 
 func (r *ancestorRead) outdated() bool {
@@ -79,10 +86,8 @@ func (r *ancestorRead) outdated() bool {
 func (s *ancestorReads) read(ctx context.Context, claims *claim.Manager, id string) *ancestorRead {
 	r, isNew := s.join(id)
 	if isNew {
-		var c *claim.Claim
-		if c, r.err = claims.ReadPrimary(context.WithoutCancel(ctx), id); c != nil {
-			r.stopped, r.hasKey, r.parent = c.Stopped(), c.Exclusion.Key != "", c.Parent
-		}
+		c, err := claims.ReadPrimary(context.WithoutCancel(ctx), id)
+		r.claim, r.err = cmp.Or(c, &claim.Claim{}), err
 		close(r.done)
 	}
 	<-r.done

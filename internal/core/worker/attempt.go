@@ -31,27 +31,23 @@ type attempt struct {
 	// firstID replaces the message's own id for the handler, if the task first ran under another; set by acquire.
 	firstID *string
 
-	preview  *preview         // set by previewClaim
 	flow     *flow            // set by acquire, if the handler is a workflow
-	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
-	expired  atomic.Bool      // the message expired before the task could start; set by tooLate
+	expired  atomic.Bool      // the message expired before the task could start; set by TooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 	called   claim.CallRecord // the request that the delivery's log line describes; set by noteEffect
+	polled   bool             // the newest call was a Go handler's own poll; see isPoll
 	tookOver bool             // the claim was taken over from another worker; set by reportClaim
 
-	exclusion exclusion // zero unless the task has an exclusive key
+	gateState
+	preview func() (*claim.Claim, error) // returns the result of PreviewClaim, once that has been called
 
 	values map[string][]byte // the large results that this attempt has stored or loaded, by digest
 
 	ancestorsReadAt time.Time      // when the oldest read of the last successful checkAncestors was sent
-	watch           delivery.Watch // set by awaitChildren; may be nil
+	watch           delivery.Watch // set by awaitChildren or a gate; may be nil
 
-	permitReturned bool
-	deferred       bool // the permit has held back a request
-	polled         bool // the newest call was a Go handler's own poll; see isPoll
-	admitsLate     bool // the message is past its notAfter, so admit has left the admission to admitAcquired
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
@@ -66,7 +62,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 		return a
 	}
 	a.deadlines.Length = a.handler.Deadline
-	a.task.Deadline = a.deadline(nil) // admit needs the deadline before the claim is read
+	a.task.Deadline = a.deadline(nil) // admission needs the deadline before the claim is read
 	a.keyWindow.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.HasKey() { // the whole call must fit into the key window
@@ -82,15 +78,15 @@ const duplicateWait = 2 * time.Second
 // acquire tries to acquire the claim, and waits up to BusyWait for another worker's lease to expire. The wait pays off
 // after a crash, when the redelivery arrives shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
-	state, ok, err := a.adoptFormer(ctx)
-	if !ok {
+	state, err := a.adoptFormer(ctx)
+	if err != nil || state.Kind == claim.Busy {
 		return state, err
 	}
 	if a.handler != nil && a.handler.Workflow != nil {
 		a.flow = a.startWorkflow() // started now, so that the write that acquires the claim can name the first step
 	}
 	req := a.claimRequest(ctx)
-	req.ExclusiveKey = a.deriveKey(ctx)
+	a.turn.Request(ctx, &req, a.newCall())
 	req.Labelling = a.labelTask(ctx)
 	if a.handler == nil {
 		// Without a handler, Acquire takes no lease. It only records in the claim that the task waits for a handler.
@@ -112,11 +108,6 @@ func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
 	if id, ok := state.Claim.FirstMessageID(); ok && a.task.Origin != nil && id != a.task.Origin.MessageID {
 		a.firstID = &id
 	}
-	if a.lease == nil {
-		a.returnPermit()
-	} else if a.admitsLate {
-		a.admitAcquired(ctx)
-	}
 	return state, err
 }
 
@@ -126,9 +117,9 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin},
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
-		Source:   t.Source, Deadlines: a.pausedDeadlines(), NotAfter: t.NotAfter,
+		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: t.NotAfter,
 		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
-		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil || a.exclusion.claimExists, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
+		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
 	}
 	if a.handler != nil {
@@ -160,7 +151,6 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	defer func() {
 		if state.Kind != claim.Acquired {
 			a.lease.Close()
-			a.returnPermit()
 		}
 	}()
 	ctx, a.decision = context.WithoutCancel(ctx), d // the write cannot hang, because the lease gives it a timeout

@@ -41,7 +41,7 @@ func (f family) stopAt(err error) (d journal.Decision, stops bool) {
 	problem, stops := errors.AsType[childError](err)
 	switch problem.reason {
 	case message.ClaimMissing:
-		d = f.stopWith(message.ClaimMissing, handler.Report{Description: fmt.Sprintf(
+		d = f.StopWith(message.ClaimMissing, handler.Report{Description: fmt.Sprintf(
 			"step %q: the claim %s of a child does not exist, so its effect is not known: check the downstream, then cancel this task, or restore that claim and replay", step, problem.id)})
 	case message.HandlerChanged:
 		d = f.changed("step %q has created child %s, and the workflow function now gives it another payload", step, problem.id)
@@ -71,7 +71,7 @@ func (f *flow) children(ctx context.Context, r handler.Request) journal.Decision
 	case recorded:
 		var err error
 		if e, err = (family{f, r}).recollect(ctx, e); err != nil {
-			return f.awaitStore(err)
+			return f.AwaitStore(err)
 		}
 	}
 	if f.applied, f.rejected = f.at, ""; !e.Applied() {
@@ -135,17 +135,17 @@ func (f family) accept(ctx context.Context) journal.Decision {
 	if d := f.requireVersion(ctx, message.Format5, what, "RunChildren"); d.Action != journal.Continue || len(f.request.Children) == 0 {
 		return d
 	}
-	if why := cmp.Or(f.lacksKey(step.Name), f.tooLate()); why != "" {
+	if why := cmp.Or(f.turn.Bars(step.Name), f.TooLate()); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
 	}
 	if why := f.checkAncestors(ctx); why != "" {
-		return f.awaitStore(errors.New(why))
+		return f.AwaitStore(errors.New(why))
 	}
 	begin, err := f.beginStep(ctx)
 	if d, stops := f.stopAt(err); stops {
 		return d
 	} else if err != nil {
-		return f.awaitStore(err)
+		return f.AwaitStore(err)
 	}
 	f.lease.Stage(begin)
 	if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {

@@ -65,11 +65,11 @@ func (a *attempt) stillAwaitsChildren(ctx context.Context) bool {
 func (a *attempt) awaitChildren(err error) journal.Decision {
 	c, now := a.lease.Claim(), a.delivery.BrokerNow()
 	if c.Children.Open == 0 { // the step has no children, and its empty result could not be stored
-		return a.awaitStore(err)
+		return a.AwaitStore(err)
 	}
 	step := c.Pending.Accepted
 	if now.Sub(c.Workflow.StartedAt) > journal.MaxDuration {
-		return a.stopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf(
+		return a.StopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf(
 			"step %q still waits for children %d days after the workflow started: finish or cancel them, then replay the task", step.Step, journal.MaxDuration/(24*time.Hour))})
 	}
 	delay := min(max(now.Sub(step.At)/pollFraction, time.Second), maxChildPoll)

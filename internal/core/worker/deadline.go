@@ -10,16 +10,12 @@ import (
 // deadline returns when the task stops waiting for its downstream, such as during an outage.
 // c is nil before the claim is acquired.
 func (a *attempt) deadline(c *claim.Claim) time.Time {
-	return a.deadlineFor(claim.WaitRetrying, c)
+	return a.PausedDeadlines().DeadlineFor(claim.WaitRetrying, c, a.delivery.BrokerNow())
 }
 
-func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
-	return a.pausedDeadlines().DeadlineFor(reason, c, a.delivery.BrokerNow())
-}
-
-// pausedDeadlines returns the inputs for computing the task's deadline, including an operator's last pause or resume of
+// PausedDeadlines returns the inputs for computing the task's deadline, including an operator's last pause or resume of
 // its type.
-func (a *attempt) pausedDeadlines() claim.Deadlines {
+func (a *attempt) PausedDeadlines() claim.Deadlines {
 	s := a.deadlines
 	if a.permit != nil {
 		s.Pause = a.permit.Pause()

@@ -1,6 +1,8 @@
 // Package worker runs each delivery through one sequence, which Worker.Handle shows:
 //
-//	decode ─▶ admit ─▶ acquire ─▶ run ─▶ record ─▶ publish ─▶ settle
+//	decode ─▶ gates ─▶ acquire ─▶ run ─▶ record ─▶ publish ─▶ settle
+//
+// A gate, such as a pause or a limit, decides whether the delivery may run now. It frees what it has taken after record.
 //
 // Settling is always last, so an unsettled message serves as the outbox. A redelivery
 // after a crash follows the same sequence: a completed claim skips the call and

@@ -6,9 +6,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/message"
 )
 
@@ -17,9 +15,9 @@ import (
 // worker then releases the claim without failing it, and dead-letters the message. So a resend or a replay can still
 // run the task.
 
-// tooLate returns a reason if the message has expired and its task must not start, and otherwise "". A task that
-// has or may have an effect continues, and so does a workflow that has waited. A handler's goroutine may call tooLate.
-func (a *attempt) tooLate() string {
+// TooLate returns a reason if the message has expired and its task must not start, and otherwise "". A task that
+// has or may have an effect continues, and so does a workflow that has waited. A handler's goroutine may call TooLate.
+func (a *attempt) TooLate() string {
 	if !a.delivery.Expired() {
 		return ""
 	}
@@ -50,31 +48,11 @@ func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) deliv
 	return a.delivery.ByExpiry(retry)
 }
 
-// admitExpired reports whether to handle a message now, although Admission has postponed it. That is so if the message
-// has expired and its task seems not to have started. The worker can then dead-letter it without waiting for the pause
-// or outage to end. The attempt gets a closedPermit, so that it cannot make a call.
-func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
+// expiredUnstarted reports whether the message has expired, and its task seems not to have started.
+func (a *attempt) expiredUnstarted(ctx context.Context) bool {
 	if !a.delivery.Expired() {
 		return false
 	}
-	if c, err := a.Claims.Read(ctx, a.task.ExecutionID); err != nil || c != nil && (c.Effect() != journal.EffectNone || c.HasWaited()) {
-		return false
-	}
-	a.permit = closedPermit{wait}
-	return true
+	c, err := a.Claims.Read(ctx, a.task.ExecutionID)
+	return err == nil && (c == nil || c.Effect() == journal.EffectNone && !c.HasWaited())
 }
-
-// closedPermit is a Permit that makes every call and poll wait.
-type closedPermit struct{ wait time.Duration }
-
-func (closedPermit) Pause() typestate.Pause                               { return typestate.Pause{} }
-func (p closedPermit) Before(context.Context, handler.Step) time.Duration { return p.wait }
-func (closedPermit) Observe(handler.Step, handler.Outcome) bool           { return false }
-func (closedPermit) SetDeadline(time.Time)                                {}
-func (closedPermit) Start(context.Context) bool                           { return false }
-func (closedPermit) ObservePoll(handler.Step, handler.Outcome)            {}
-func (closedPermit) Trial() bool                                          { return false }
-func (closedPermit) TenantTag() string                                    { return "" }
-func (closedPermit) Done()                                                {}
-
-func (closedPermit) Postpone(_ context.Context, s delivery.Settlement) delivery.Settlement { return s }

@@ -21,21 +21,16 @@ type Formers interface {
 	Existing(ctx context.Context, claims *claim.Manager) (string, error)
 }
 
-// adoptFormer calls the task's hook, if it has one. If ok is false, the delivery ends with the returned state or error.
-func (a *attempt) adoptFormer(ctx context.Context) (_ claim.State, ok bool, _ error) {
-	if a.task.Formers == nil {
-		return claim.State{}, true, nil
+// adoptFormer calls the task's hook, if it has one. An error or a claim.Busy state ends the delivery.
+func (a *attempt) adoptFormer(ctx context.Context) (_ claim.State, err error) {
+	if a.task.Formers != nil {
+		err = a.task.Formers.Adopt(ctx, a.Worker, &a.task)
+		a.traceTask(ctx)
 	}
-	err := a.task.Formers.Adopt(ctx, a.Worker, &a.task)
-	a.traceTask(ctx)
-	if err == nil {
-		return claim.State{}, true, nil
-	}
-	a.returnPermit()
 	if errors.Is(err, claim.ErrLeased) {
-		return claim.State{Kind: claim.Busy, Wait: a.Claims.Lease + a.Claims.ChallengerMargin}, false, nil
+		return claim.State{Kind: claim.Busy, Wait: a.Claims.Lease + a.Claims.ChallengerMargin}, nil
 	}
-	return claim.State{}, false, err
+	return claim.State{}, err
 }
 
 // existingID returns the id of the claim that the hook finds, or "". formers may be nil.

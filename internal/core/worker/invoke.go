@@ -44,10 +44,10 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	} else {
 		// Interrupting a non-idempotent call would leave its outcome unknown. So a cancel request can stop such a call
 		// only before it is sent.
-		input.Barred = func() string { return cmp.Or(a.barred(ctx), a.tooLate()) }
+		input.Barred = func() string { return cmp.Or(a.barred(ctx), a.TooLate()) }
 	}
 	if step.Idempotent && kind == claim.KindCall && !a.delivery.ExpiresAt.IsZero() {
-		input.Barred = a.tooLate
+		input.Barred = a.TooLate
 	}
 
 	// inTime is set if the handler returned before the step's timeout. If the step still times out, a middleware was
@@ -90,11 +90,9 @@ func (a *attempt) recordRequest(ctx context.Context, step handler.Step, kind str
 }
 
 func (a *attempt) input(step handler.Step) handler.Call {
-	current := a.lease.Claim()
-	c := handler.Call{
-		Task: a.task.ExecutionID, Type: a.task.Type, Step: step.Name, Payload: a.payload(),
-		Results: maps.Clone(current.Steps), FirstCallAt: current.Pending.FirstCallAt.UTC(), Attempt: current.AttemptNumber(), Round: current.Round(),
-	}
+	c, current := a.newCall(), a.lease.Claim()
+	c.Step, c.Results, c.FirstCallAt = step.Name, maps.Clone(current.Steps), current.Pending.FirstCallAt.UTC()
+	c.Attempt, c.Round = current.AttemptNumber(), current.Round()
 	for name, r := range c.Results {
 		c.Results[name] = a.withValue(r)
 	}
@@ -106,6 +104,12 @@ func (a *attempt) input(step handler.Step) handler.Call {
 	if operation := current.Pending.Accepted; operation != nil {
 		c.Operation, c.OperationDigest = operation.Operation, operation.Digest
 	}
+	return c
+}
+
+// newCall returns what every function of a handler is given: the task and its message.
+func (a *attempt) newCall() handler.Call {
+	c := handler.Call{Task: a.task.ExecutionID, Type: a.task.Type, Payload: a.payload()}
 	if a.task.Origin != nil {
 		c.OriginalKey, c.Source = a.task.Origin.Key, a
 	}

@@ -110,7 +110,7 @@ func (r *request) mustNotStart() string {
 	case r.kind != claim.KindCall:
 		return r.interrupted(r.deliveryCtx)
 	}
-	return cmp.Or(r.barred(r.deliveryCtx), r.tooLate())
+	return cmp.Or(r.barred(r.deliveryCtx), r.TooLate())
 }
 
 // refuse sets the outcome of a request whose middleware did not call next. The parameter "advice" is the middleware's

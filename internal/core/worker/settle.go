@@ -126,9 +126,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		return a.deadLetter(message.TooOld, "past notAfter; last error: "+err.Error())
 	case err != nil:
 		return a.retryWith(outageBackoff) // a scheduled retry, so that an outage does not raise the delivery count
-	case state.Kind == claim.Completed, state.Kind == claim.Cancelled, state.Kind == claim.Replaced:
-		return delivery.Done()
-	case a.superseded(state):
+	case state.Kind == claim.Completed, state.Kind == claim.Cancelled, state.Kind == claim.Replaced, a.superseded(state):
 		return delivery.Done()
 	case state.Kind == claim.Busy && state.Reason == "" && state.Claim.SignalCount() < a.task.Signals:
 		// The message announces a signal that the claim lacks, so the read came from a lagging replica. Retry soon:
@@ -188,8 +186,7 @@ func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, descri
 // acquired the claim. Such a message is not retried. The task's original message is probably still scheduled, and
 // otherwise the reconciler resends the task again (worker/W3).
 func (a *attempt) redundant() bool {
-	d := &a.delivery
-	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
+	return a.task.Resent && a.lease == nil && a.delivery.Fresh() && a.delivery.Count == 1
 }
 
 // superseded reports whether another message now continues the workflow, so that this message can be dropped. For

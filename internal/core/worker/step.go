@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"oneeffect/internal/core/claim"
@@ -15,16 +16,19 @@ import (
 	"oneeffect/internal/message"
 )
 
-// run runs the handler's workflow or its list of steps as far as this attempt can. It returns the decision to complete
-// the task, fail it or wait.
+// run runs the handler's workflow or its list of steps as far as this attempt can, unless a gate prevents that. It
+// returns the decision to complete the task, fail it or wait.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
-	if d = a.takeKey(ctx); d.Action != journal.Continue {
-		return d
+	for _, g := range slices.Backward(a.gates()) {
+		d = g.start(ctx)
+		if d.Action != journal.Continue {
+			return d
+		}
 	}
 	if a.handler.Workflow != nil {
 		return a.runWorkflow(ctx)
 	}
-	defer a.returnPermit()
+	defer a.returnPermit() // before the write that records the decision
 	at := position{keyWindow: a.keyWindow, longestCall: a.handler.Timeout()}
 	for i, step := range a.handler.Steps {
 		at.last = i == len(a.handler.Steps)-1
@@ -40,7 +44,6 @@ type position struct {
 	last        bool              // this is the last step, so its result is the task's result
 	keyWindow   journal.KeyWindow // the step's key window; outside a workflow, all steps share it
 	longestCall time.Duration     // the longest call timeout, which must fit before the end of the key window
-	workflow    bool              // the step is in a workflow, whose next claim write stores the result
 }
 
 // runStep advances one step as far as this attempt can. Outside a workflow, it stores the step's result before it
@@ -81,7 +84,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	}
 	if d.Action == journal.Continue {
 		var err error
-		if d.Stored, err = a.saveResult(ctx, step, at, d.Result); err != nil {
+		if d.Stored, err = a.saveResult(ctx, step, d.Result); err != nil {
 			// Retrying is safe: an idempotent step can be repeated, and callStarted prevents a second call of a
 			// non-idempotent step.
 			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
@@ -154,7 +157,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, window journ
 			return why
 		}
 	}
-	if why := cmp.Or(a.barred(ctx), a.tooLate()); why != "" {
+	if why := cmp.Or(a.barred(ctx), a.TooLate()); why != "" {
 		return why
 	}
 	if step.Idempotent {
@@ -167,7 +170,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, window journ
 		return "could not confirm that callStarted was saved to the claim: " + err.Error()
 	}
 	// Check again: saving callStarted took time, and may have revealed a cancel request.
-	why := cmp.Or(a.checkAncestors(ctx), a.overRate(ctx), a.barred(ctx), a.tooLate())
+	why := cmp.Or(a.checkAncestors(ctx), a.overRate(ctx), a.barred(ctx), a.TooLate())
 	if why == "" && a.lease.Remaining() < cover {
 		why = "the lease became too short for the call"
 	}
@@ -231,10 +234,10 @@ func (a *attempt) poll(ctx context.Context, step handler.Step) journal.Observati
 }
 
 // saveResult stores a step's result, even during shutdown. A workflow's next write adds it to the claim.
-func (a *attempt) saveResult(ctx context.Context, step handler.Step, at position, r handler.Result) (message.StepResult, error) {
+func (a *attempt) saveResult(ctx context.Context, step handler.Step, r handler.Result) (message.StepResult, error) {
 	ctx = context.WithoutCancel(ctx)
 	stored, err := a.storeResult(ctx, step, r)
-	if err != nil || at.workflow {
+	if err != nil || a.flow != nil {
 		return stored, err
 	}
 	return stored, a.lease.FinishStep(ctx, step.Name, stored)

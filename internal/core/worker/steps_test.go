@@ -356,7 +356,7 @@ func TestRunStep_NeedsNoListOfSteps(t *testing.T) {
 		decision := journal.Decision{Result: handler.Result{Ref: "x"}}
 		for i := range 3 {
 			step := handler.Step{Name: decision.Result.Ref, Idempotent: i == 1, Timeout: time.Second, Call: call}
-			decision = a.runStep(t.Context(), step, position{last: i == 2, key: journal.KeyWindow{Length: time.Hour}})
+			decision = a.runStep(t.Context(), step, position{last: i == 2, keyWindow: journal.KeyWindow{Length: time.Hour}})
 		}
 		state, err := a.record(t.Context(), decision)
 		want := []string{"x key= started=true", "xx key=82f3/xx started=false", "xxx key= started=true"}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -233,18 +234,17 @@ func waitingFor(c *claim.Claim) string {
 		return fmt.Sprintf("the end of sleep %q at %s", c.Workflow.Wait.Name, c.Workflow.Wait.Until.UTC().Format(time.RFC3339))
 	case w.Reason == claim.WaitExclusive:
 		return fmt.Sprintf("task %s to free their exclusive key", c.Exclusion.Wait.Holder)
-	case w.Reason == claim.WaitChildren:
-		return "its children to finish"
-	case w.Reason == claim.WaitPolling:
-		return "the downstream to finish the operation that it has accepted"
-	case w.Reason == claim.WaitLookup:
-		return "the next lookup of a call whose outcome is unknown"
-	case w.Reason == claim.WaitNoHandler:
-		return "a worker that has the handler"
-	case w.Reason == claim.WaitHandlerChanged:
-		return "a worker that has the previous handler"
 	}
-	return "the next attempt"
+	return cmp.Or(plainWaits[w.Reason], "the next attempt")
+}
+
+// plainWaits has the results of waitingFor that depend only on the reason.
+var plainWaits = map[string]string{
+	claim.WaitChildren:       "its children to finish",
+	claim.WaitPolling:        "the downstream to finish the operation that it has accepted",
+	claim.WaitLookup:         "the next lookup of a call whose outcome is unknown",
+	claim.WaitNoHandler:      "a worker that has the handler",
+	claim.WaitHandlerChanged: "a worker that has the previous handler",
 }
 
 // logUnconsumed warns if the completed task has received signals that its workflow never read.

@@ -42,8 +42,8 @@ func TestTrace_DuplicateLinksToOriginal(t *testing.T) {
 		}
 		for i, want := range []string{"granted", "done"} {
 			said := attribute.NewSet(spans.Ended()[i].Attributes()...)
-			claimed, _ := said.Value(keyClaim)
-			id, _ := said.Value(keyTask)
+			claimed, _ := said.Value(attrClaim)
+			id, _ := said.Value(attrTask)
 			if claimed.AsString() != want || id.AsString() != "82f3" {
 				t.Errorf("delivery %d of %s: claim %s, want %s", i+1, id.AsString(), claimed.AsString(), want)
 			}
@@ -104,8 +104,8 @@ func TestTelemetry_ReportsUnprocessedMessage(t *testing.T) {
 		b.Handle(ctx, delivery.Delivery{MessageID: "m1", CorrelationID: "82f3", Body: []byte("{"), Count: 1, LockedAt: time.Now(), Received: time.Now()})
 		span.End()
 		said := attribute.NewSet(spans.Ended()[0].Attributes()...)
-		settlement, _ := said.Value(keySettlement)
-		reason, _ := said.Value(keyReason)
+		settlement, _ := said.Value(attrSettlement)
+		reason, _ := said.Value(attrReason)
 		if settlement.AsString() != "dead-letter" || reason.AsString() != message.InvalidMessage {
 			t.Errorf("the span says %s of it, %s", settlement.AsString(), reason.AsString())
 		}

@@ -67,9 +67,9 @@ func (a *attempt) loadValue(ctx context.Context, step string, v message.LargeVal
 	value, err := a.Claims.Value(ctx, a.task.ExecutionID, v)
 	switch {
 	case errors.Is(err, message.ErrNotFound):
-		return a.stopWith(message.InvalidPayload, handler.Lacking(step, fmt.Sprintf("the item with its %d bytes has expired, or was deleted or altered", v.Bytes)))
+		return a.StopWith(message.InvalidPayload, handler.Lacking(step, fmt.Sprintf("the item with its %d bytes has expired, or was deleted or altered", v.Bytes)))
 	case err != nil:
-		return a.awaitStore(err)
+		return a.AwaitStore(err)
 	}
 	a.cacheValue(v, value)
 	return proceed
@@ -83,8 +83,8 @@ func (a *attempt) withValue(r message.StepResult) message.StepResult {
 	return r
 }
 
-// awaitStore releases the claim after a Cosmos DB error, and preserves what is known about the pending step's calls.
-func (a *attempt) awaitStore(err error) journal.Decision {
+// AwaitStore releases the claim after a Cosmos DB error, and preserves what is known about the pending step's calls.
+func (a *attempt) AwaitStore(err error) journal.Decision {
 	pending, d := a.lease.Claim().Pending, retryWait(err)
 	d.Outcome, d.Description = handler.NotApplied, d.Pause.Description
 	d.Pause.Delay = wakeUpBackoff.Delay(pending.Retries)

@@ -73,10 +73,8 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		return w.Reject(ctx, d, err)
 	}
 	a := w.newAttempt(ctx, d, task)
-	if state, waits := a.stillAwaitsKey(ctx); waits {
-		return a.publishAndSettle(ctx, state, nil)
-	}
-	if later, admitted := a.admit(ctx); !admitted {
+	later, admitted := a.passGates(ctx) // may this delivery run now?
+	if !admitted {
 		return later
 	}
 	defer a.close()
@@ -85,7 +83,7 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		decision := a.run(ctx)               // 3–4, 8–9: call the downstream
 		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}
-	state = a.leaveKey(ctx, state, err)
+	state = a.leaveGates(ctx, state, err)
 	return a.publishAndSettle(ctx, state, err) // 11: publish the event; the receiver then settles
 }
 

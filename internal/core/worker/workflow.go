@@ -45,12 +45,10 @@ var proceed = journal.Decision{Action: journal.Continue}
 // startWorkflow runs the workflow function until it first requests something, such as a step or a wait. That needs
 // no claim, because the function has no effects outside its steps.
 func (a *attempt) startWorkflow() *flow {
-	c := handler.Call{Task: a.task.ExecutionID, Type: a.task.Type, Payload: a.payload(), Round: 1}
+	c := a.newCall()
+	c.Round = 1
 	if a.lease != nil {
 		c.Round += a.lease.Claim().Rounds.Ended
-	}
-	if a.task.Origin != nil {
-		c.OriginalKey, c.Source = a.task.Origin.Key, a
 	}
 	f := &flow{attempt: a, names: map[string]bool{}, patches: map[string]bool{}}
 	f.function, f.event = workflow.Start(&a.calls, a.handler.Workflow, c)
@@ -219,7 +217,7 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 		}
 		return e, false, d
 	}
-	at := position{keyWindow: f.windowOf(step), longestCall: step.Timeout, workflow: true}
+	at := position{keyWindow: f.windowOf(step), longestCall: step.Timeout}
 	if d := f.begin(ctx, step, plan, at); d.Action != journal.Continue {
 		return e, false, d
 	}
@@ -338,5 +336,5 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 	} else {
 		f.lease.Stage(func(c *claim.Claim) { c.MarkValue(problem, step.Expects) })
 	}
-	return f.stopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf("step %q succeeded, but its result cannot be used, because %s: %s", e.Name, problem, fix), Detail: detail})
+	return f.StopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf("step %q succeeded, but its result cannot be used, because %s: %s", e.Name, problem, fix), Detail: detail})
 }

@@ -38,7 +38,7 @@ func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	if d := f.requireVersion(ctx, message.Format4, "the next round", "Continue"); d.Action != journal.Continue {
 		return d
 	}
-	if why := f.tooLate(); why != "" {
+	if why := f.TooLate(); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
 	}
 	now := f.delivery.BrokerNow()

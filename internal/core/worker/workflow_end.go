@@ -123,16 +123,16 @@ func (f *flow) stopped(ctx context.Context, e workflow.Event) journal.Decision {
 		observe.Count(ctx, f.Counters.panics, attrType.String(f.task.Type))
 		f.logStep(ctx, slog.LevelError, "handler panicked", f.newest.Name, slog.String("panic", e.Report.Description), slog.String("stack", e.Stack))
 	}
-	return f.stopWith(e.Reason, e.Report)
+	return f.StopWith(e.Reason, e.Report)
 }
 
 func (f *flow) stop(format string, args ...any) journal.Decision {
-	return f.stopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf(format, args...)})
+	return f.StopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf(format, args...)})
 }
 
-// stopWith fails the run without compensations. The journal stays, so that a replay continues
+// StopWith fails the run without compensations. The journal stays, so that a replay continues
 // the workflow once the cause is corrected.
-func (a *attempt) stopWith(reason string, r handler.Report) journal.Decision {
+func (a *attempt) StopWith(reason string, r handler.Report) journal.Decision {
 	current := a.lease.Claim()
 	effect := current.EffectIfNotApplied()
 	if current.Unsettled() {

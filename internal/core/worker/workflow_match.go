@@ -84,8 +84,8 @@ func (f *flow) awaitOtherCode() journal.Decision {
 		description += ", or guard the change with Patched"
 	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)
-	if current.Workflow.Replayed || now.After(f.deadlineFor(claim.WaitHandlerChanged, &current)) || !f.task.Source.HasReconciler && now.Sub(since) >= claim.HandlerWait {
-		return f.stopWith(message.HandlerChanged, handler.Report{Description: description})
+	if current.Workflow.Replayed || now.After(f.PausedDeadlines().DeadlineFor(claim.WaitHandlerChanged, &current, now)) || !f.task.Source.HasReconciler && now.Sub(since) >= claim.HandlerWait {
+		return f.StopWith(message.HandlerChanged, handler.Report{Description: description})
 	}
 	f.lease.Stage(func(c *claim.Claim) { c.Edit().ChangedAt = since })
 	delay := outageBackoff.Delay(current.Pending.Retries)

@@ -148,7 +148,7 @@ func (f *flow) checkWait(ctx context.Context, w journal.Timer, now time.Time) jo
 
 // suspend releases the claim until the wait ends. A scheduled retry of the message then resumes the workflow.
 func (f *flow) suspend(ctx context.Context, w journal.Timer, now time.Time) journal.Decision {
-	if why := f.tooLate(); why != "" {
+	if why := f.TooLate(); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
 	}
 	if err := f.prepareWakeUp(ctx, w, now); err != nil {

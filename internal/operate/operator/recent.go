@@ -73,8 +73,8 @@ func rowOf(s claim.Stored) TaskRow {
 	if w := c.WaitingFor(); w != nil {
 		row.Waiting = w.Reason
 	}
-	if w := c.ExclusionWait(); w != nil {
-		row.Holder = w.Holder
+	if c.Excluded() {
+		row.Holder = c.Exclusion.Wait.Holder
 	}
 	if c.Failure != nil && (c.Status == claim.StatusFailed || c.Status == claim.StatusCancelled) {
 		row.Reason = c.Failure.Reason

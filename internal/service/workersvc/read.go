@@ -23,7 +23,7 @@ type Task struct {
 
 func readTask(ctx context.Context, op *operator.Operator, setup registry.Setup, to operator.Address) (t Task, err error) {
 	t.Stored, err = op.ReadKey(ctx, setup, to)
-	if err == nil && t.Claim.ExclusionWait() != nil {
+	if err == nil && t.Claim.Excluded() {
 		t.Holder, err = op.HolderOf(ctx, &t.Claim)
 	}
 	return t, err
@@ -53,7 +53,7 @@ func Read(ctx context.Context, cfg Config, deps process.Deps, to operator.Addres
 func awaitTask(ctx context.Context, op *operator.Operator, setup registry.Setup, to operator.Address, seen func(Task)) error {
 	return op.AwaitKey(ctx, setup, to, func(stored claim.Stored) {
 		t := Task{Stored: stored}
-		if stored.Claim.ExclusionWait() != nil {
+		if stored.Claim.Excluded() {
 			t.Holder, _ = op.HolderOf(ctx, &t.Claim) // the claim's own description names a holder too
 		}
 		seen(t)

@@ -1,0 +1,203 @@
+package exclusive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
+	"oneeffect/internal/core/journal"
+	"oneeffect/internal/core/workflow"
+	"oneeffect/internal/message"
+)
+
+// Turn takes one delivery past its task's key. A worker calls Await, Request, Take and Leave in this order, and Bars
+// before each step. For a task without a key, they do nothing.
+type Turn struct {
+	Keys     *Keys
+	Handler  *handler.Handler // nil if the worker has none for the task
+	Delivery *delivery.Delivery
+	Attempt  Attempt
+
+	claimExists bool    // Await has read the claim
+	invalid     error   // why the handler has returned no key
+	settles     *string // the only step that may be called, because the task has called it without a key
+	item        Item    // set by Take; it names this task or the holder
+}
+
+// Attempt is what a Turn needs from the worker that handles its delivery.
+type Attempt interface {
+	// PreviewClaim returns the task's claim, or nil, without acquiring it. The result may be outdated.
+	PreviewClaim(ctx context.Context) (*claim.Claim, error)
+	// FindAncestor returns the id of the nearest task above this one whose claim matches, or "", as of readAt.
+	FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (id string, readAt time.Time, err error)
+	// TooLate returns a reason if the message has expired and its task must not start, and otherwise "".
+	TooLate() string
+	// PausedDeadlines includes an operator's last pause or resume of the task's type.
+	PausedDeadlines() claim.Deadlines
+	// AwaitStore returns the decision to retry after an error of Cosmos DB.
+	AwaitStore(err error) journal.Decision
+	// StopWith returns the decision to fail the run, whose earlier calls may have had an effect.
+	StopWith(reason string, r handler.Report) journal.Decision
+}
+
+var proceed = journal.Decision{Action: journal.Continue}
+
+// declared reports whether the worker's handler has the option. A claim may have a key without that (X5).
+func (t *Turn) declared() bool { return t.Handler != nil && t.Handler.Exclusive != nil }
+
+// Await lets a task that has been waiting for its key wait longer, without acquiring its claim. If s.Wait is positive, the
+// message must be delivered again after that time. Otherwise, as after a failed read, the delivery takes the ordinary
+// path. An error means only that the claim does not show the wait.
+func (t *Turn) Await(ctx context.Context) (s claim.State, err error) {
+	d := t.Delivery
+	if !t.declared() || d.Fresh() || d.Expired() {
+		return s, nil
+	}
+	c, _ := t.Attempt.PreviewClaim(ctx)
+	t.claimExists = c != nil
+	if !c.Excluded() || !d.BrokerNow().Before(c.Exclusion.Wait.Until) {
+		return s, nil
+	}
+	held, _ := t.Keys.Look(ctx, c.Exclusion.Key, c.ID)
+	if held.Holder != "" {
+		s.Kind, s.Claim = claim.Busy, *c
+		s.Wait, err = t.Keys.Wait(ctx, d, c, held)
+	}
+	return s, err
+}
+
+// Request adds the key that the handler derives from c, the task's message, to the request for the task's claim.
+func (t *Turn) Request(ctx context.Context, req *claim.Request, c handler.Call) {
+	if !t.declared() {
+		return
+	}
+	defer func() {
+		p := recover()
+		if p != nil {
+			t.invalid = fmt.Errorf("its function panicked: %s", workflow.PanicText(p))
+		}
+	}()
+	req.ReadFirst = req.ReadFirst || t.claimExists
+	key, err := t.Handler.Exclusive(context.WithoutCancel(ctx), c) // a shutdown must not fail the task
+	if err == nil && key == "" {
+		err = errors.New("it is empty")
+	}
+	t.invalid = err
+	if err == nil {
+		req.ExclusiveKey = Hash(key)
+	}
+}
+
+// Take returns the decision to continue if the task, whose claim the caller has acquired, may run its steps (X1).
+func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
+	c := lease.Claim()
+	switch {
+	case c.Exclusion.Key == "":
+		return t.runWithoutKey(&c)
+	case t.item.Holder == c.ID:
+		return proceed
+	case c.HasStaleRead():
+		return failWithoutKey(c, message.WorkflowStopped, claim.ErrStaleRead.Error()+": taskctl get shows how to start it again")
+	}
+	why := t.Attempt.TooLate()
+	if why != "" {
+		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
+	}
+	above, _, err := t.Attempt.FindAncestor(ctx, func(c *claim.Claim) bool { return c.Exclusion.Key != "" })
+	if err != nil {
+		return t.Attempt.AwaitStore(err)
+	}
+	if above != "" {
+		return rejectChild(c, above)
+	}
+	now := t.Delivery.BrokerNow()
+	item, err := t.Keys.Take(ctx, &c, now)
+	if err == nil && item.Holder == c.ID && c.Exclusion.Wait.Holder != "" {
+		err = lease.EndExclusionWait(ctx, now.Add(t.Handler.DeadlineLength()))
+	}
+	if err != nil {
+		return t.Attempt.AwaitStore(err)
+	}
+	t.item = item
+	if item.Holder != c.ID {
+		return t.yieldTo(item.Holder, &c)
+	}
+	return proceed
+}
+
+// runWithoutKey decides for a claim that has no key (X5).
+func (t *Turn) runWithoutKey(c *claim.Claim) journal.Decision {
+	switch {
+	case t.invalid != nil:
+		return t.Attempt.StopWith(message.InvalidPayload, handler.Report{Description: fmt.Sprintf(
+			"the task has no exclusive key, because %v: repair the payload, or correct the handler and replay the task", t.invalid)})
+	case t.declared() && t.settles == nil:
+		pending, _ := c.PendingStep()
+		t.settles = &pending.Name
+	}
+	return proceed
+}
+
+// Bars returns why a step must wait for the next attempt, which takes the key, or "" (X5).
+func (t *Turn) Bars(step string) string {
+	if t.settles == nil || *t.settles == step {
+		return ""
+	}
+	return "the task started before its handler was exclusive, and takes its key first"
+}
+
+// rejectChild fails a child whose ancestor has a key (X8).
+func rejectChild(c claim.Claim, ancestor string) journal.Decision {
+	d := failWithoutKey(c, message.InvalidPayload, fmt.Sprintf("the child is exclusive, but task %s above it already has an exclusive key: remove the option from one of their handlers", ancestor))
+	d.Rejection = &handler.Rejection{Description: d.Description}
+	return d
+}
+
+// yieldTo decides for a task whose key another task has: it waits, or fails at its deadline (X6).
+func (t *Turn) yieldTo(holder string, c *claim.Claim) journal.Decision {
+	wait, now, length := c.Exclusion.Wait, t.Delivery.BrokerNow(), t.Handler.DeadlineLength()
+	if wait.Run != c.Run {
+		wait = journal.ExclusionWait{Run: c.Run, Since: now, Until: now.Add(length)}
+	}
+	wait.Holder, wait.At, wait.Until = holder, now, t.Attempt.PausedDeadlines().Pause.Deadline(wait.Until, now, length)
+	if now.Before(wait.Until) {
+		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{ExclusionWait: &wait}}
+	}
+	return failWithoutKey(*c, message.DeadlinePassed, fmt.Sprintf("waited %v, and %s: let that task finish or cancel it, then replay this one",
+		now.Sub(wait.Since).Round(time.Second), claim.DescribeExclusionWait(holder)))
+}
+
+// failWithoutKey fails the run of a task that has not had its key, and so has no call with an unknown outcome.
+func failWithoutKey(c claim.Claim, reason, description string) journal.Decision {
+	c.ForgetAttempts()
+	return journal.Decision{
+		Action: journal.Fail, Outcome: handler.NotApplied, Description: description,
+		Failure: journal.Failure{Reason: reason, Description: description, Outcome: c.Effect()},
+	}
+}
+
+// Leave frees the key of a task that has ended, or begins the wait of one that lacks it and sets s.Wait. s must be the
+// result of the attempt's own last write (X4). Leave returns a Watch if the key already looks free again. Its results
+// are valid after an error too.
+func (t *Turn) Leave(ctx context.Context, s *claim.State) (watch delivery.Watch, err error) {
+	switch {
+	case t.item.Holder == "":
+	case t.item.Holder == s.Claim.ID:
+		err = t.Keys.Leave(context.WithoutCancel(ctx), s.Claim, t.item)
+	case s.Claim.Excluded():
+		s.Wait, err = t.Keys.Wait(ctx, t.Delivery, &s.Claim, t.item)
+		if s.Wait == 0 {
+			watch = atOnce{}
+		}
+	}
+	return watch, err
+}
+
+// atOnce is a delivery.Watch that has the message handled again without a delay.
+type atOnce struct{}
+
+func (atOnce) Await(context.Context) bool { return true }

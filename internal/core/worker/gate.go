@@ -1,0 +1,60 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
+	"oneeffect/internal/core/journal"
+)
+
+// A gate decides whether a delivery may run now, and frees what it has taken for it afterwards. The claim alone
+// prevents a second effect, so Worker.Handle is correct without any gate.
+//
+// To add one, declare a type that embeds *attempt, list it in attempt.gates, and put its fields into gateState.
+type gate interface {
+	// admit precedes the claim, so a delivery that it postpones is no attempt. later is that delivery's settlement.
+	admit(ctx context.Context) (later delivery.Settlement, admitted bool)
+	// start follows the write that acquires the claim. It returns proceed, or a decision that is recorded instead of a
+	// run. It is repeated if a signal resumes the workflow within the attempt.
+	start(ctx context.Context) journal.Decision
+	// leave follows the attempt's last write, whose result is state or err, and returns the state to settle. It is also
+	// called if the gate has taken nothing.
+	leave(ctx context.Context, state claim.State, err error) claim.State
+}
+
+// gates returns the gates in the order of admit. start and leave go backwards. So a task has its permit when it takes its
+// exclusive key, and has none while it waits for that key.
+func (a *attempt) gates() []gate { return []gate{exclusion{a}, admission{a}} }
+
+// gateState is what the gates know about one attempt.
+type gateState struct {
+	turn exclusive.Turn
+
+	permit         Permit        // may be nil
+	refusedFor     time.Duration // how long a request waits if permit is nil; zero until Admission is asked
+	permitReturned bool
+	deferred       bool // admission has held back a request
+}
+
+// passGates reports whether every gate admits the delivery. If not, it also returns the message's settlement.
+func (a *attempt) passGates(ctx context.Context) (later delivery.Settlement, admitted bool) {
+	for _, g := range a.gates() {
+		later, admitted = g.admit(ctx)
+		if !admitted {
+			a.leaveGates(ctx, claim.State{}, nil)
+			break
+		}
+	}
+	return later, admitted
+}
+
+func (a *attempt) leaveGates(ctx context.Context, state claim.State, err error) claim.State {
+	for _, g := range slices.Backward(a.gates()) {
+		state = g.leave(ctx, state, err)
+	}
+	return state
+}
