@@ -15,16 +15,18 @@ type Start struct {
 	Type string // the name of the handler
 	// Key makes repeats count as one task. Use the id of the request or order, in at most 1,024 bytes.
 	Key string
-	// MessageType matters only if a producer sends the same work as messages: set it to their type, so that the two are
-	// one task. It defaults to Type, and is empty if [Config.TypeFrom] is "none". If [Config.Type] is set, it has no
-	// default, and is required as in a [Ref].
+	// MessageType identifies the task, together with Key. It defaults to Type, and is empty if [Config.TypeFrom] is
+	// "none". If [Config.Type] is set, it has no default, and is required as in a [Ref].
+	//
+	// If a producer sends the same work as messages, set it to their type, so that the two are one task. Otherwise, once
+	// you have renamed the handler, set it to the old name, so that a repeat is not a second task.
 	MessageType string
 	Payload     any // encoded with encoding/json; it must fit into one message
 }
 
 // ErrStartRejected is wrapped by the errors of [Worker.Start] that a retry cannot fix: the key belongs to a task with another
-// payload or handler, an argument is invalid, no worker has the handler, or the source requires sessions or is a
-// subscription without [Config.RetryQueue].
+// payload or handler, an argument is invalid, no worker has the handler of a new task, or the source requires sessions
+// or is a subscription without [Config.RetryQueue].
 var ErrStartRejected = errors.New("start rejected")
 
 // Start starts a task on the worker's existing queue, for example from a route of your API, and does not wait for it.
@@ -37,7 +39,11 @@ var ErrStartRejected = errors.New("start rejected")
 // twice.
 //
 // A repeat returns nil even if the task has failed or was cancelled, and does not run it again. To run a failed task
-// again, replay it.
+// again, replay it. A repeat also returns nil if the task's handler has been removed, or is the one that
+// [Start.MessageType] names. It then sends no message.
+//
+// Start returns an error to repeat if no worker reads [Config.RetryQueue]. It does so too if no worker has run for 30
+// days, but then sends the message, which wakes a worker that has scaled to zero.
 //
 // Start also works on a Worker that is not running or has no handlers; see [Worker.Connect].
 func (w *Worker) Start(ctx context.Context, s Start) (Ref, error) {
@@ -58,7 +64,17 @@ func (w *Worker) Start(ctx context.Context, s Start) (Ref, error) {
 	if err != nil {
 		return Ref{}, err
 	}
+	if started.Warning != "" {
+		w.warnOfStart(ctx, s.Type, started.Warning)
+	}
 	return Ref{Key: started.Key, MessageType: started.MessageType}, nil
+}
+
+// warnOfStart logs the first warning about the starts of a handler.
+func (w *Worker) warnOfStart(ctx context.Context, handler, warning string) {
+	if _, warned := w.startWarnings.LoadOrStore(handler, nil); !warned {
+		w.cfg.baseDeps().Log.WarnContext(ctx, "started task may not match a producer's message", "type", handler, "warning", warning)
+	}
 }
 
 // Wait returns once the task has completed, failed or been cancelled. A failed task is no error, so check

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel"
@@ -24,6 +25,7 @@ type Worker struct {
 	cfg                                  Config
 	calls                                *httpcall.Client
 	warnings                             requestWarnings
+	startWarnings                        sync.Map     // the handlers for which Start has logged a warning
 	client                               *http.Client // its Transport is Worker.calls
 	handlers                             []*registration
 	projections                          []decoder.Projection

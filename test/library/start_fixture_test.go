@@ -120,9 +120,11 @@ func (o *office) wait(w *oneeffect.Worker, task oneeffect.Ref) oneeffect.TaskInf
 }
 
 func (o *office) produce(m *azservicebus.Message) {
-	sender, err := o.ServiceBusSDK("shop").NewSender("in", nil)
+	client := o.ServiceBusSDK("shop")
+	sender, err := client.NewSender("in", nil)
 	o.Must(err)
 	o.Must(sender.SendMessage(o.Context(), m, nil))
+	o.Must(client.Close(o.Context())) // its heartbeats would make a long wait slow
 	time.Sleep(5 * time.Second)
 }
 

@@ -151,11 +151,12 @@ func TestStart_RepeatNeverRunsAnEndedTask(t *testing.T) {
 func TestStart_RejectsWhatNoRetryCanFix(t *testing.T) {
 	inOffice(t, func(o *office) {
 		worker, _ := o.work("worker")
-		o.start(worker, shipment("7", "a"))
+		o.wait(worker, o.start(worker, shipment("7", "a")))
+		o.start(worker, oneeffect.Start{Type: "ship", MessageType: "Placed", Key: "9", Payload: "b"})
 		for _, w := range []*oneeffect.Worker{worker, o.bare("api")} {
 			for cause, s := range map[string]oneeffect.Start{
 				"another payload": shipment("7", "b"),
-				"handler & ship":  {Type: "approve", MessageType: "ship", Key: "7", Payload: "a"},
+				"handler & ship":  {Type: "approve", MessageType: "Placed", Key: "9", Payload: "b"},
 				"shop & approve":  {Type: "shop", Key: "8"},
 				"name of a":       {Key: "8"},
 				"empty":           shipment(" ", "a"),
@@ -170,7 +171,7 @@ func TestStart_RejectsWhatNoRetryCanFix(t *testing.T) {
 			}
 		}
 		o.pass(time.Minute)
-		o.wantCalls("a")
+		o.wantCalls("a b")
 	})
 }
 
@@ -200,6 +201,7 @@ func TestStart_WaitsForAWorkerThatReceivesNewTasks(t *testing.T) {
 		}
 		api, retries := o.bare("api"), func(c *oneeffect.Config) { c.RetryQueue = "retry" }
 		later(api, "registered")
+		o.loseMessage() // which would wake a worker
 		ordinary, _ := o.work("ordinary", retries)
 		finishing, stop := o.work("finishing", retries, finishOnly)
 		for _, w := range []*oneeffect.Worker{api, ordinary, finishing} {
@@ -227,6 +229,14 @@ func TestStart_ChoosesTheMessageType(t *testing.T) {
 		{"ship", "", "OrderPlaced", "", rejected},
 		{"ship", "", "OrderPlaced", "ship", rejected},
 		{"ship", "", "OrderPlaced", "OrderPlaced", "OrderPlaced"},
+		{"ship", "", "OrderPlaced", "Order.Placed", rejected},
+		{"ship", "", "OrderPlaced", "order_placed", rejected},
+		{"ship", "", "OrderPlaced", "orderplaced", rejected},
+		{"ship", "", "OrderPlaced", "OrderPlaced2", "OrderPlaced2"},
+		{"ship", "", "OrderPlaced", "approve", rejected},
+		{"", "", "urn:message:ship", "urn.message.ship", rejected},
+		{"", "", "urn:message:approve", "urn.message.approve", "urn.message.approve"},
+		{"", "", "urn:message:approve", "approve", rejected},
 	} {
 		inOffice(t, func(o *office) {
 			w, _ := o.work("worker", func(cfg *oneeffect.Config) { cfg.Type, cfg.TypeFrom = c.handler, c.typeFrom })

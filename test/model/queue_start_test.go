@@ -16,7 +16,7 @@ import (
 )
 
 // A start never causes a second effect or loses a signal. A queued claim proves a send, and a start that returns nil
-// leaves a claim for its payload (claim/C42).
+// leaves a claim for its payload. A repeat under the handler's new name sends nothing (claim/C42).
 func TestQueue_HoldsWhileTasksAreStarted(t *testing.T) { checkQueue(t, withStarts) }
 
 // Further results of a start.
@@ -51,11 +51,17 @@ func (m *queueModel) start(s queueState) {
 			}
 		}
 	}
+	if c != nil && !c.AwaitsMessage() {
+		m.startOnce(s, startCall{payload: original, renamed: true})
+	}
 	m.step(s, "an operator marks the key as done", m.markDone, func(t *queueState, result string) { t.cancelled = t.cancelled || result == accepted })
 }
 
 func (m *queueModel) startOnce(s queueState, call startCall) {
 	what := "a start of the payload " + call.payload.String() + map[bool]string{true: " misses the claim", false: " reads the claim"}[call.misses] + string(call.fault)
+	if call.renamed {
+		what += ", under the handler's new name"
+	}
 	m.step(s, what, func(c *claim.Claim, age time.Duration) (claim.Claim, bool, string) {
 		call := call // step also applies this to the undiscarded claim
 		call.before, call.claim, call.age = c, c, age
@@ -94,6 +100,7 @@ type startCall struct {
 	payload payload
 	misses  bool // reads find no claim until a create has failed
 	fault   startFault
+	renamed bool // it names another handler, and passes that of the claim as the message type
 
 	before, claim *claim.Claim // nil if there is none
 	age           time.Duration
@@ -103,7 +110,10 @@ type startCall struct {
 func (c *startCall) run(ctx context.Context) (result string) {
 	o := &operator.Operator{Source: decoder.Source{Queue: queueOrigin.Consumer}, Bus: c, Claims: c, Records: startRecords{}, Timeout: time.Minute}
 	request := operator.StartRequest{Address: operator.Address{Key: queueOrigin.Key}, Type: queueType, Payload: c.payload.body()}
-	_, err := o.Start(ctx, registry.Setup{Types: []string{queueType}}, request)
+	if c.renamed {
+		request.Type, request.MessageType = queueType+".v2", queueType
+	}
+	_, err := o.Start(ctx, registry.Setup{Types: []string{request.Type}}, request)
 	if _, rejected := errors.AsType[operator.StartError](err); rejected {
 		return refused
 	} else if err != nil {
@@ -119,7 +129,7 @@ func (c *startCall) queue() {
 }
 
 func (c *startCall) SendStart(context.Context, string, string, delivery.Start) error {
-	if c.fault == startSendFails {
+	if c.fault == startSendFails || c.renamed { // the check fails a start that is to be repeated without a fault
 		return message.ErrUnknown
 	}
 	c.sent = true

@@ -13,6 +13,11 @@ var startMutants = []mutant{
 		"../test/library.TestStart_RepeatFinishesAnInterruptedOne",
 	},
 	{
+		"C42", "a repeat sends the message under another handler", "operate/operator/start.go",
+		`started.Type == r.Type && `, ``,
+		"../test/library.TestStart_RepeatAcrossARenameSendsNothing",
+	},
+	{
 		"T1", "the item is written unconditionally", "azure/cosmos/schedule.go",
 		`item.ETag, err = s.d.saveVersion(ctx, o, document, item.ETag)`, `if !o.create { item.ETag = "*" }; item.ETag, err = s.d.saveVersion(ctx, o, document, item.ETag)`,
 		"azure/cosmos.TestSchedules_WritesAreConditional",

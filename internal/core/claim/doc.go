@@ -133,6 +133,7 @@
 //	     resolve or cancel has succeeded, no successor does its work, even below the successor of its parent.
 //	C42  A start creates a queued claim only after it has sent the task's message, which needs no claim. So a
 //	     queued claim proves a send. The create replaces no claim but a placeholder, whose signals it keeps.
+//	     A start that finds a claim sends no message for another handler than the claim's.
 //	C43  A claim's labels derive from its current payload, and cost no write. A claim without labels gets them
 //	     when it is created, acquired, parked or failed. Only a repair replaces them, and an erase removes them.
 package claim

@@ -125,9 +125,9 @@ func (t Tasks) start(w http.ResponseWriter, r *http.Request, task addressedTask)
 	}
 	task.LogAction(r.Context(), t.Log, "start", started.ClaimID, 1, "") // also a repeat, whose first request may have failed after its send
 	if !started.Sent {
-		return writeJSON(w, http.StatusOK, started.View(body.Type))
+		return writeJSON(w, http.StatusOK, started.View())
 	}
-	return writeJSON(w, http.StatusAccepted, started.View(body.Type))
+	return writeJSON(w, http.StatusAccepted, started.View())
 }
 
 func (t Tasks) cancel(w http.ResponseWriter, r *http.Request, task addressedTask) error {

@@ -29,6 +29,7 @@ type StartRequest struct {
 	Scheduled bool // the message type is the handler's name, whatever types the workers have recorded
 	// PeekLetters also sends the message of a failed task again if that is overdue, which only its dead letters show.
 	PeekLetters bool
+	Receiving   bool            // the caller is a running worker, which reads its retry queue even if it has not registered yet
 	Labelling   claim.Labelling // zero if the caller lacks the handler; the worker then adds the labels
 }
 
@@ -36,6 +37,8 @@ type StartRequest struct {
 type Started struct {
 	Address  // with the message type that the task has
 	ClaimID  string
+	Type     string       // the task's handler, which in a repeat may be the one that the request names as its message type
+	Warning  string       // why a new task may not be recognised as that of a producer's message
 	Repeated bool         // the task had been started before
 	Ended    claim.Status // the status of a task that had already failed or been cancelled
 	Sent     bool         // this start has sent the task's message
@@ -69,8 +72,18 @@ func (o *Operator) start(ctx context.Context, setup registry.Setup, r StartReque
 		return Started{}, err
 	}
 	fingerprint, err := r.fingerprint()
-	if err == nil {
-		err = o.checkStart(ctx, setup, r.Type)
+	if err != nil {
+		return Started{}, err
+	}
+	// Without a handler, only a repeat succeeds. Without any registration, the message is sent all the same, to wake a worker.
+	noHandler := o.checkHandler(setup, r.Type)
+	wakes := noHandler != nil && o.mayWake(setup, r)
+	if errors.Is(noHandler, ErrStartLater) && !wakes {
+		return Started{}, noHandler
+	}
+	err = o.checkQueue(ctx, setup, r)
+	if err == nil && wakes {
+		setup, err = o.inferType(ctx, setup, r.Type)
 	}
 	if err != nil {
 		return Started{}, err
@@ -80,31 +93,48 @@ func (o *Operator) start(ctx context.Context, setup registry.Setup, r StartReque
 	}
 	l := o.locate(setup, r.Address)
 	existing, err := l.taskToStart(ctx, r)
-	if err != nil {
+	_, rejected := errors.AsType[StartError](err)
+	repeats := existing != nil && r.names(&existing.Claim)
+	switch {
+	case noHandler != nil && !wakes && !repeats && (err == nil || rejected):
+		return Started{}, noHandler
+	case err != nil:
 		return Started{}, err
 	}
-	started := Started{Address: Address{Key: l.to.Key, MessageType: l.messageType, Untyped: l.messageType == ""}, ClaimID: l.presentID, Sent: true}
+	started := Started{Address: Address{Key: l.to.Key, MessageType: l.messageType, Untyped: l.messageType == ""}, ClaimID: l.presentID, Type: r.Type}
 	if existing != nil {
-		started.ClaimID, started.Repeated = existing.Claim.ID, true
-		if status := existing.Claim.Status; status == claim.StatusFailed || status == claim.StatusCancelled {
-			started.Ended = status
+		started.repeat(&existing.Claim)
+		err = r.sameTask(&existing.Claim)
+		if err == nil && started.Type == r.Type && (noHandler == nil || wakes) { // no other handler may continue the task
+			started.Sent, err = o.lacksMessage(ctx, existing, r)
 		}
-		started.Sent, err = o.lacksMessage(ctx, existing, r)
 		if !started.Sent {
 			return started, err
 		}
-		return started, o.sendStart(ctx, started, r)
+		return started, cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	}
-	err = o.sendStart(ctx, started, r)
+	err = cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	if err != nil {
 		return Started{}, err
 	}
+	started.Sent, started.Warning = true, l.keyWarning(r)
 	origin := &claim.Origin{Consumer: o.ConsumerName(), Type: l.messageType, Key: l.to.Key, MessageID: l.presentID, TypeFrom: setup.TypeFrom != ""}
 	stored, err := o.manager().Queue(ctx, claim.Identity{ID: l.presentID, TaskType: r.Type, Fingerprint: fingerprint, Digits: message.Digits(r.Payload), Origin: origin, Labelling: r.Labelling})
 	if err != nil {
 		return Started{}, err
 	}
 	return started, r.sameTask(&stored) // another start or a producer's message may have come first
+}
+
+// repeat describes the task that a start has found.
+func (s *Started) repeat(c *claim.Claim) {
+	s.ClaimID, s.Repeated = c.ID, true
+	if c.Fingerprint != "" { // otherwise no handler has had the task
+		s.Type = c.TaskType
+	}
+	if c.Status == claim.StatusFailed || c.Status == claim.StatusCancelled {
+		s.Ended = c.Status
+	}
 }
 
 // fingerprint validates the request, and returns the fingerprint of its payload.
@@ -121,23 +151,6 @@ func (r StartRequest) fingerprint() (string, error) {
 		return "", rejectStart("the payload must be valid JSON: %w", err)
 	}
 	return fingerprint, nil
-}
-
-// checkStart returns an error unless a worker would receive and run a task of the type.
-func (o *Operator) checkStart(ctx context.Context, setup registry.Setup, taskType string) error {
-	registered, _ := o.WorkflowSetup()
-	known := slices.Contains(setup.Types, taskType) || slices.Contains(registered.Types, taskType)
-	switch {
-	case !known && len(registered.Types) == 0:
-		return fmt.Errorf("%w: no worker of consumer %q has registered a handler: check the source, or start its worker", ErrStartLater, o.ConsumerName())
-	case !known:
-		return rejectStart("no worker has a handler for type %q: the handlers are %q", taskType, registered.Types)
-	case o.startQueue() == "":
-		return rejectStart("the subscription has no queue for the task's message: give its workers -retry-queue")
-	case setup.FinishOnly || o.Fleet.FinishingQueue(o.Source.Entity()) != "":
-		return fmt.Errorf("%w: a worker has -finish-only, as before a rollback: repeat the start once the workers run without that flag", ErrStartLater)
-	}
-	return o.Claims.RequireFormat(ctx, message.Format7, "starting a task")
 }
 
 // startQueue returns the queue for a start's message, which is also that for children.
@@ -161,7 +174,7 @@ func (l *locator) taskToStart(ctx context.Context, r StartRequest) (*claim.Store
 		return found[i].Claim, nil
 	}
 	if err == nil && !r.Scheduled {
-		err = cmp.Or(l.checkHandlerAsType(r.Type), l.checkCase())
+		err = cmp.Or(l.checkHandlerAsType(r.Type), l.checkSpelling(r))
 	}
 	if e, rejected := errors.AsType[CancelError](err); rejected {
 		err = StartError{Err: errors.Unwrap(e.Err)} // the cause, without "cannot cancel"
@@ -169,18 +182,9 @@ func (l *locator) taskToStart(ctx context.Context, r StartRequest) (*claim.Store
 	return nil, err
 }
 
-// checkHandlerAsType rejects a handler's name as the message type, if producers send that handler only other types. The
-// task would not be recognised as a duplicate of their messages. Neither would one without a type, if theirs need one.
-func (l *locator) checkHandlerAsType(name string) error {
-	if l.to.Untyped && l.setup.Type == "" && l.setup.TypeFrom != decoder.NoType {
-		return l.reject("the workers have no -type, so they run no message without a type: omit the message type, or pass that of the producer's messages")
-	}
-	recorded, _ := l.knownTypes(l.scopes)
-	recorded = slices.DeleteFunc(recorded, func(t string) bool { return !l.selects(t, name) })
-	if l.messageType != name || len(recorded) == 0 || slices.Contains(recorded, name) {
-		return nil
-	}
-	return l.reject("the messages of handler %q have the types %q: pass one of those as the message type, or a producer's message with this key would run too", name, recorded)
+// names reports whether the request names the claim's handler. After a rename, it passes the old name as its message type.
+func (r StartRequest) names(c *claim.Claim) bool {
+	return c.TaskType == r.Type || c.TaskType == r.MessageType && r.MessageType != ""
 }
 
 // sameTask returns an error if the claim is that of a task with another handler or payload.
@@ -189,8 +193,8 @@ func (r StartRequest) sameTask(c *claim.Claim) error {
 	switch {
 	case c.Fingerprint == "": // a cancel or mark-done came first
 		return nil
-	case c.TaskType != r.Type:
-		return StartError{fmt.Errorf("the key belongs to a task of handler %q: choose another key", c.TaskType), true}
+	case !r.names(c):
+		return StartError{fmt.Errorf("the key belongs to a task of handler %q: if that is the same work under another name, wait for it, because another key would repeat its effect; otherwise choose another key", c.TaskType), true}
 	case c.Matches("", r.Payload), c.Replaced(r.Payload), quoted && c.Matches("", inner):
 		return nil
 	}
@@ -200,9 +204,8 @@ func (r StartRequest) sameTask(c *claim.Claim) error {
 // lacksMessage reports whether a repeated start must send the task's message again.
 func (o *Operator) lacksMessage(ctx context.Context, s *claim.Stored, r StartRequest) (bool, error) {
 	c := &s.Claim
-	err := r.sameTask(c)
-	if err != nil || len(c.Repairs) > 0 && !c.Matches("", r.Payload) { // a repair has replaced this payload
-		return false, err
+	if len(c.Repairs) > 0 && !c.Matches("", r.Payload) { // a repair has replaced this payload
+		return false, nil
 	}
 	if _, overdue := s.Overdue(claim.Circumstances{Now: s.WrittenAt.Add(s.Age), AllRead: r.PeekLetters}); !overdue {
 		return c.Discarded(), nil

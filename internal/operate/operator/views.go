@@ -43,11 +43,12 @@ type StartedView struct {
 	MessageType string `json:"messageType"`
 	Repeated    bool   `json:"repeated"`
 	Sent        bool   `json:"sent"`
+	Warning     string `json:"warning,omitzero"`
 }
 
-// View returns the JSON form of the task, which has the given handler.
-func (s Started) View(handler string) StartedView {
-	return StartedView{Claim: s.ClaimID, Key: s.Key, Type: handler, MessageType: s.MessageType, Repeated: s.Repeated, Sent: s.Sent}
+// View returns the JSON form of the task.
+func (s Started) View() StartedView {
+	return StartedView{Claim: s.ClaimID, Key: s.Key, Type: s.Type, MessageType: s.MessageType, Repeated: s.Repeated, Sent: s.Sent, Warning: s.Warning}
 }
 
 // CancelledView is the JSON form of a cancelled task of an existing queue.

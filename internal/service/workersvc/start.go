@@ -31,7 +31,7 @@ func (s *Service) Start(ctx context.Context, r operator.StartRequest) (_ operato
 	if err != nil {
 		return operator.Started{}, err
 	}
-	r.Labelling = worker.DeriveLabels(ctx, s.handlers[r.Type], r.Payload)
+	r.Receiving, r.Labelling = true, worker.DeriveLabels(ctx, s.handlers[r.Type], r.Payload)
 	return op.Start(ctx, s.setup(), r)
 }
 

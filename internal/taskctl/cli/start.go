@@ -30,13 +30,14 @@ the default is null.
 
 Repeating the command starts no second task, and does not run a failed or cancelled one
 again. It sends the task's message again only if that is overdue or was discarded.
+After a handler is renamed, pass its old name as --message-type, or a repeat is a second task.
 
 To run a time of a schedule, use a key like that of the second example, in UTC, and omit
 PAYLOAD and --message-type. For the orchestrator, use taskctl submit.`,
 		Example: `  taskctl start 1042 order.ship '{"orderId":1042}' --queue orders --wait
   taskctl start nightly@2027-02-01T01:00:00Z nightly --queue jobs`,
 	}
-	c.Flags().StringVar(&messageType, "message-type", "", "the type of a producer's message for the same work, so that the two are one task (default: TYPE; no default if the workers have -type)")
+	c.Flags().StringVar(&messageType, "message-type", "", "the type of a producer's message for the same work, or the old name of a renamed handler, so that the two are one task (default: TYPE; no default if the workers have -type)")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the task has ended, and show it; exit with 1 unless it is COMPLETED")
 	t := &target{app: a}
 	return t.run(c, a.requireExistingQueue("for the orchestrator, use taskctl submit"), func(c *cobra.Command, args []string) (err error) {
@@ -85,6 +86,9 @@ func (t *target) startTask(ctx context.Context, request operator.StartRequest, w
 	if err != nil {
 		return t.explainStart(err, request.Key)
 	}
+	if started.Warning != "" {
+		op.Warn(started.Warning)
+	}
 	if wait {
 		return t.awaitTask(ctx, op, setup, started)
 	}
@@ -92,7 +96,7 @@ func (t *target) startTask(ctx context.Context, request operator.StartRequest, w
 	if started.Repeated {
 		result = "already started" + when(started.Ended != "", "; it is "+started.Ended.Name()+", and a start does not run it again") + when(started.Sent, "; its message was lost or discarded, and is sent again")
 	}
-	err = t.app.Print(started.View(request.Type), nil, [][]string{
+	err = t.app.Print(started.View(), nil, [][]string{
 		{"key", plain(started.Key)}, {"message type", cmp.Or(plain(started.MessageType), "(none)")}, {"claim", plain(started.ClaimID)}, {"result", result},
 	})
 	t.app.printNext([]string{"to see the task: " + t.getCommand(started, request.Type)})

@@ -170,6 +170,24 @@ func TestStart_TakesTheProducersMessageTypeUnderType(t *testing.T) {
 	})
 }
 
+func TestStart_RepeatNamesTheTasksHandler(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startWorker()
+		s.expect("start 1 ship --wait", command.ExitOK, "status & COMPLETED")
+		s.expect("start 1 ship.v2 --message-type=ship -o json", command.ExitOK, `"type": "ship" | "repeated": true | "sent": false`)
+		s.expect("start 2 ship.v2 --message-type=ship", command.ExitFailed, `no worker & "ship.v2"`)
+		s.expectCalls(1)
+	})
+}
+
+func TestStart_WarnsOfAKeyWithoutASource(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startWorker(messageTypings["cloudevents"])
+		s.expect("start 1 ship -o json", command.ExitOK, `warning: & source | "warning" & source`)
+		s.expectCalls(1)
+	})
+}
+
 // messageTypings are the settings that change how a message type is derived.
 var messageTypings = map[string]func(*workersvc.Config){
 	"default":            func(*workersvc.Config) {},
