@@ -33,6 +33,6 @@ var scheduleHistoryMutants = []promiseMutant{
 	}, "cron-schedule"},
 	{mutant{
 		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "operate/operator/start.go",
-		original: `err = o.sendStart(ctx, started, r)`, replacement: `defer func() { _ = o.sendStart(ctx, started, r) }()`,
+		original: `err = cmp.Or(o.sendStart(ctx, started, r), noHandler)`, replacement: `err = noHandler; defer func() { _ = o.sendStart(ctx, started, r) }()`,
 	}, "started-tasks"},
 }
