@@ -45,8 +45,8 @@ func TestProject_UpgradeKeepsItsParameters(t *testing.T) {
 			keys := func(project version) []string {
 				return slices.Sorted(slices.Values(matches(`"(\w+)":`, project.read(t, name))))
 			}
-			// Only a new project is strict, because an existing worker would start to dead-letter messages.
-			want := slices.DeleteFunc(keys(fresh), func(key string) bool { return key == "ONEEFFECT_WORKER_STRICT_KEY" })
+			// Only a project created since 0.7.0 is strict, because an existing worker would start to dead-letter messages.
+			want := slices.DeleteFunc(keys(fresh), func(key string) bool { return release.before(seventh) && key == "ONEEFFECT_WORKER_STRICT_KEY" })
 			if got := keys(upgraded); !slices.Equal(got, want) {
 				t.Errorf("%s has %q, and that of a new project %q: extend addedParameters", name, got, want)
 			}
