@@ -9,7 +9,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W14", "an at-least-once call spends no try in an outage", "core/journal/decide.go",
-		`if c.Retry.LimitsEffects(step) && o.Kind`, `if false && o.Kind`,
+		`if retry.LimitsEffects(step) && o.Kind`, `if false && o.Kind`,
 		"core/worker.TestAtLeastOnce_EveryUnknownOutcomeSpendsATry",
 	},
 	{

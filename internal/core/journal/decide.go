@@ -23,7 +23,9 @@ type Observation struct {
 	LookupPostponed bool          // the lookup was skipped, as during shutdown, and does not count as failed
 	LookupAfter     time.Duration // the shortest wait before the next lookup
 
-	ownWait bool // Outcome.After is the worker's own wait, not a downstream's Retry-After; set by Decide
+	// Journal.review sets these from the outcome that the handler reported, before it corrects that outcome.
+	rejected bool // the downstream has rejected the request; a corrected outcome can be Final for other reasons
+	ownWait  bool // Outcome.After is the worker's own wait, not a downstream's Retry-After
 }
 
 // Conditions are the limits, settings and current time that Decide needs. All times are by the Service Bus clock.
@@ -70,7 +72,7 @@ type Decision struct {
 	// if a workflow function has returned an error, and its compensations have finished.
 	Rejection *handler.Rejection
 
-	// Outcome and Description are what the handler reported, as corrected by Journal.interpret. They are for logs
+	// Outcome and Description are what the handler reported, as corrected by Journal.review. They are for logs
 	// and metrics.
 	Outcome     handler.Kind
 	Description string
@@ -109,21 +111,8 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 // The handler has classified the response. For example, a 400 is NotApplied and Final, so the run fails without an effect.
 // A timeout is Unknown, so an idempotent call is repeated with its key, and any other fails with an unknown effect.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
-	// Check now whether the downstream has rejected the call. interpret marks other failures as Final too, after which
-	// they would look like rejections.
-	rejected := o.Definite() && o.Class == ""
-	o.ownWait = o.Cause == handler.NotSent
-	o.Outcome = j.interpret(step, o)
-	if step.AtLeastOnce {
-		c.Key = KeyWindow{} // it belongs to the handler's other steps
-	}
-	if c.Retry.LimitsEffects(step) && o.Kind == handler.Unknown && o.Retry == handler.Free {
-		o.Retry = handler.Counted
-	}
-	if o.Prevented && o.Retry == handler.Counted {
-		c.Retry = c.Retry.ForMiddleware()
-	}
-	d := Decision{Action: Wait, Outcome: o.Kind, Description: o.Description}
+	o = j.review(step, o, c.Retry)
+	d := Decision{Outcome: o.Kind, Description: o.Description}
 	if o.Kind == handler.Applied {
 		d.Action, d.Result = Continue, o.Result
 		if c.LastStep {
@@ -131,40 +120,49 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	polling, effect, reason := j.Pending.Accepted != nil, j.effectAfter(o.Kind), j.failureReason(step, o, c)
-	d.LookUp = reason != "" && effect == EffectUnknown && !polling && step.Lookup != nil && o.Lookup == ""
-	// Wait for another lookup only if the call cannot be repeated: a non-idempotent call has started, a replay
-	// depends on the lookup, or the key window has passed.
-	retryLookup := o.RetryLookup && (j.Pending.CallStarted || j.Pending.IfNotFound || reason == message.KeyWindowPassed)
+	c = c.forCall(step, o)
+	reason := j.failureReason(step, o, c) // "" if the step may still succeed
+	polls := j.Pending.Accepted != nil || o.Kind == handler.Accepted
+	stuck := o.StillRunning && step.Idempotent
 	switch {
-	case o.StillRunning && step.Idempotent:
-		d.Pause.KeepLease = true
-	case reason == "" && (polling || o.Kind == handler.Accepted):
-		d.Pause = j.untilPoll(step, o, c)
-	case reason == "":
-		d.Pause = j.untilRetry(o, c)
-	case retryLookup && o.LookupPostponed && c.Now.Add(o.LookupAfter).Before(c.Deadline):
-		d.Pause = Pause{Delay: max(lookupBackoff.At(j.Pending.Retries, c.Random), o.LookupAfter), Lookup: true, Postponed: true, Description: o.Lookup}
-	case retryLookup && j.Pending.Lookups+1 < maxLookups:
-		d.Pause = Pause{Delay: max(lookupBackoff.At(j.Pending.Lookups, c.Random), o.LookupAfter), Lookup: true, Description: o.Lookup}
-	default:
+	case reason == "" && !stuck && !polls: // as after a 503
+		d.Action, d.Pause = Wait, j.untilRetry(o, c)
+	case reason == "" && !stuck: // as after a 202
+		d.Action, d.Pause = Wait, j.untilPoll(step, o, c)
+	case stuck: // the call has not returned, so the next attempt waits for the lease to expire
+		d.Action, d.Pause = Wait, Pause{KeepLease: true}
+	case j.awaitsLookup(o, c, reason): // the call cannot be repeated, but a later lookup may find its effect
+		d.Action, d.Pause = Wait, j.untilLookup(o, c)
+	default: // as after a 400, or the last try
 		d.Action = Fail
-		d.Failure = Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: o.Cause == handler.Stored && step.Idempotent && !step.AtLeastOnce}
-		d.Failure.Lacks = o.Lacks
-		if rejected && reason == message.DownstreamRejected && effect != EffectUnknown {
-			d.Rejection = &handler.Rejection{
-				Status: o.Status, Description: message.Clip(o.Description, MaxSummary),
-				Detail: message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt), Stored: d.Failure.StoredRejection,
-			}
-		}
-		return d
+		d.Failure, d.Rejection = j.failure(step, o, reason)
 	}
-	// Cut the wait at the deadline, but not to less than a full backoff. Retries that count towards retry.attempts
-	// continue after the deadline, and would otherwise come every second. NotAfter cuts even a backoff short.
-	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
-	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
-	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
+	if d.Action == Wait {
+		d.Pause = j.limitPause(d.Pause, o, c)
+	}
+	d.LookUp = reason != "" && j.needsLookup(step, o)
 	return d
+}
+
+// review returns the observation with the outcome that the decision is based on.
+func (j *Journal) review(step handler.Step, o Observation, retry handler.RetryPolicy) Observation {
+	o.rejected, o.ownWait = o.Definite() && o.Class == "", o.Cause == handler.NotSent
+	o.Outcome = j.interpret(step, o)
+	if retry.LimitsEffects(step) && o.Kind == handler.Unknown && o.Retry == handler.Free {
+		o.Retry = handler.Counted // the call may have had an effect, and the tries limit how many there are
+	}
+	return o
+}
+
+// forCall returns the limits that apply to this call of the step.
+func (c Conditions) forCall(step handler.Step, o Observation) Conditions {
+	if step.AtLeastOnce {
+		c.Key = KeyWindow{} // it belongs to the handler's other steps
+	}
+	if o.Prevented && o.Retry == handler.Counted {
+		c.Retry = c.Retry.ForMiddleware()
+	}
+	return c
 }
 
 // interpret corrects the outcome that a handler reported, using what the journal knows about the step's earlier calls.
@@ -176,7 +174,8 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 		return interpretPoll(o)
 	case o.Kind == handler.Accepted:
 	case step.ReadOnly:
-		if o.Kind = handler.NotApplied; observed.Excused {
+		o.Kind = handler.NotApplied
+		if observed.Excused {
 			o.Retry = handler.Free
 		}
 	case !step.Idempotent:
@@ -199,7 +198,8 @@ func interpretPoll(o handler.Outcome) handler.Outcome {
 		o.Cause = handler.Stored // a retry with the same idempotency key would return the same failed operation
 		return o
 	}
-	if o.Cause = 0; o.Kind == handler.NotApplied {
+	o.Cause = 0
+	if o.Kind == handler.NotApplied {
 		o.Kind = handler.Unknown
 	}
 	if o.Kind == handler.Accepted || o.Retry != handler.Final {
@@ -231,6 +231,20 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 		return message.AttemptsExhausted
 	}
 	return ""
+}
+
+// failure describes the end of the run. It also returns a Rejection if the step was rejected, and is certain to have
+// had no effect.
+func (j *Journal) failure(step handler.Step, o Observation, reason string) (Failure, *handler.Rejection) {
+	effect, stored := j.effectAfter(o.Kind), o.Cause == handler.Stored && step.Idempotent && !step.AtLeastOnce
+	f := Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: stored, Lacks: o.Lacks}
+	if o.rejected && reason == message.DownstreamRejected && effect != EffectUnknown {
+		return f, &handler.Rejection{
+			Status: o.Status, Description: message.Clip(o.Description, MaxSummary),
+			Detail: message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt), Stored: stored,
+		}
+	}
+	return f, nil
 }
 
 // lostTries returns how many tries the pending step has spent in attempts that ended without a write. Any of the
@@ -285,7 +299,8 @@ func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	}
 	if c.Key.Length > 0 && j.effectAfter(o.Kind) == EffectUnknown {
 		// Make a last call while the key is valid, even if Retry-After asks for longer.
-		if last := j.Pending.FirstCallAt.Add(c.Key.Usable() - c.LastCallLead).Sub(c.Now); last >= time.Second {
+		last := j.Pending.FirstCallAt.Add(c.Key.Usable() - c.LastCallLead).Sub(c.Now)
+		if last >= time.Second {
 			wait = min(wait, last)
 		}
 	}
@@ -304,6 +319,42 @@ func (j *Journal) untilPoll(step handler.Step, o Observation, c Conditions) Paus
 		p.Accepted = &operation
 	}
 	return p
+}
+
+// limitPause cuts a wait at the deadline, but not to less than a full backoff. Retries that count towards
+// retry.attempts continue after the deadline, and would otherwise come every second. NotAfter cuts even a backoff short.
+func (j *Journal) limitPause(p Pause, o Observation, c Conditions) Pause {
+	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
+	p.Delay = max(min(p.Delay, longest), time.Second)
+	p.Until, p.Description = c.Now.Add(p.Delay), message.Clip(p.Description, MaxSummary)
+	return p
+}
+
+// needsLookup reports whether the step has a lookup that has not run, and that could settle an unknown outcome.
+func (j *Journal) needsLookup(step handler.Step, o Observation) bool {
+	return step.Lookup != nil && o.Lookup == "" && j.Pending.Accepted == nil && j.effectAfter(o.Kind) == EffectUnknown
+}
+
+// awaitsLookup reports whether a run that would fail for this reason waits for another lookup instead. It waits only if
+// the call cannot be repeated: a non-idempotent call has started, a replay depends on the lookup, or the key window has
+// passed.
+func (j *Journal) awaitsLookup(o Observation, c Conditions, reason string) bool {
+	unrepeatable := j.Pending.CallStarted || j.Pending.IfNotFound || reason == message.KeyWindowPassed
+	return o.RetryLookup && unrepeatable && (o.postponesLookup(c) || j.Pending.Lookups+1 < maxLookups)
+}
+
+// postponesLookup reports whether the lookup was skipped, and can still run before the deadline.
+func (o Observation) postponesLookup(c Conditions) bool {
+	return o.LookupPostponed && c.Now.Add(o.LookupAfter).Before(c.Deadline)
+}
+
+// untilLookup returns the pause before another lookup.
+func (j *Journal) untilLookup(o Observation, c Conditions) Pause {
+	waits, postponed := j.Pending.Lookups, o.postponesLookup(c)
+	if postponed {
+		waits = j.Pending.Retries // Lookups does not count a postponed lookup
+	}
+	return Pause{Delay: max(lookupBackoff.At(waits, c.Random), o.LookupAfter), Lookup: true, Postponed: postponed, Description: o.Lookup}
 }
 
 // summary describes a failure for the claim, the event and the dead letter.
