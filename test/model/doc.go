@@ -260,7 +260,6 @@
 //     operation or a repair erase or delete claims.
 //
 // Two deliveries run at once. With -deep, one search allows two faults, one lets B fail too, and one has three deliveries.
-// The last two omit workers without the option.
 // A delivery is atomic until it has acquired the claim, and so is a call with the write of its outcome.
 // A call ends within the replay delay, and so does an operation once its task is cancelled, or if no claim records it.
 // The search omits children, compensations, expired messages and the lines in which waiters are parked.

@@ -26,12 +26,10 @@ func TestExclusive_HoldsInEveryInterleaving(t *testing.T) {
 	}
 	for _, scenario := range keyScenarios {
 		t.Run(scenario.description, func(t *testing.T) {
-			for i, l := range limits {
-				if i > 0 && scenario.plain { // by far the largest scenario
-					break
-				}
+			for _, l := range limits {
 				states, violation, trace := exploreKeys(t, scenario, keyMutant{}, l)
-				if t.Logf("%+v: %d states", l, states); violation != "" {
+				t.Logf("%+v: %d states", l, states)
+				if violation != "" {
 					t.Fatalf("%s:\n%s", violation, trace)
 				}
 			}
