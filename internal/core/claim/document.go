@@ -34,7 +34,8 @@ func (c *Claim) document() Document {
 // Claim converts a document that was just decoded from JSON to a Claim. It reverses ForStorage.
 func (d Document) Claim() Claim {
 	for name, text := range d.Exact {
-		if step, ok := d.Steps[name]; ok {
+		step, isStep := d.Steps[name]
+		if isStep {
 			step.Value = jsontext.Value(text)
 			d.Steps[name] = step
 		} else if name == "" && d.Result != nil {
