@@ -266,6 +266,11 @@ var executionMutants = []mutant{
 		"operate/api.TestVerdict_PredictsTheReplay",
 	},
 	{
+		"O4", "a dead letter that was not judged is replayed", "queue/deadletter/decision.go",
+		`return errUnjudged`, `return nil`,
+		"queue/deadletter.TestDecision_RefusesEveryReplayUntilJudged",
+	},
+	{
 		"O5", "a final state is written without a notice", "orchestrator/notify.go",
 		`s.Reopen(ctx, id, change, entry, unchanged)`, `s.Store.Change(ctx, id, change, unchanged)`,
 		"orchestrator.TestNotify_EveryFinalState",

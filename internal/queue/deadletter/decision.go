@@ -18,36 +18,48 @@ import (
 // look in the downstream, and assert that nothing was applied.
 
 // Decision is what an operator may do with a Message, and why. The list of dead letters shows its verdict, a replay
-// returns its refusal, and the advice offers what it allows.
+// returns its refusal, and the advice offers what it allows. The zero value refuses every replay.
 type Decision struct {
 	Verdict      Verdict
 	Why          string
 	Compensation wire.Compensation
 
-	// Each error refuses one kind of replay, and is nil if that is allowed.
-	noReplay map[choice]error // of the message as it is
-	noRepair error            // with another payload
-	noLookup error            // with ReplayOptions.IfNotFound
+	refusals map[choice]error // has nil for each kind of replay that is allowed; read it through check
 }
 
-// choice holds the two options with which an operator overrides a protection.
+// choice is a kind of replay. The zero value replays the message as it is, and overrides no protection.
 type choice struct {
 	asserted bool // nothing was applied, so a call may be repeated although its outcome is unknown
 	newKey   bool // call with a new idempotency key, which the downstream cannot deduplicate
+
+	// Each of these excludes the other fields.
+	repair bool // replay with another payload
+	lookup bool // ReplayOptions.IfNotFound
+}
+
+var errUnjudged = errors.New("it has not been checked against its claim, so a replay could repeat an effect: inspect the dead letter first")
+
+// check returns nil only if decide has allowed this kind of replay.
+func (d Decision) check(c choice) error {
+	refusal, judged := d.refusals[c]
+	if !judged {
+		return errUnjudged
+	}
+	return refusal
 }
 
 // decide is the one decision on a replay. It is a pure function of the dead letter and its claim.
 func (m Message) decide(now time.Time) Decision {
 	found := m.find(now)
-	m.Decision = Decision{Verdict: found.verdict, noReplay: map[choice]error{}}
-	m.noRepair, m.noLookup = m.refuseRepair(), m.refuseLookup()
+	m.Decision = Decision{Verdict: found.verdict}
+	m.refusals = map[choice]error{{repair: true}: m.refuseRepair(), {lookup: true}: m.refuseLookup()}
 	if m.CanStartOver() {
 		found.why, found.final = whyStartOver, false
 	}
 	m.Why, m.Compensation = m.explain(found.why)
 	barred := m.refuseAny(found.final)
 	for _, c := range []choice{{}, {asserted: true}, {newKey: true}, {asserted: true, newKey: true}} {
-		m.noReplay[c] = cmp.Or(barred, m.refuseOption(c), m.requireOption(c), m.refuseNewKey(c))
+		m.refusals[c] = cmp.Or(barred, m.refuseOption(c), m.requireOption(c), m.refuseNewKey(c))
 	}
 	return m.Decision
 }
@@ -160,7 +172,7 @@ func (m Message) refuseAny(final bool) error {
 	switch {
 	case final:
 		return errors.New(m.Why)
-	case m.Verdict == PayloadConflict && m.noRepair == nil, m.CanStartOver(): // a new key makes the replay a repair: see Repairs
+	case m.Verdict == PayloadConflict && m.Repairable() == nil, m.CanStartOver(): // a new key makes the replay a repair: see Repairs
 		return wire.Fix{Set: wire.FieldNewKey}.For(errors.New(m.Why))
 	case m.Verdict == AlreadyDone, m.Verdict == PayloadConflict:
 		return fmt.Errorf("%s, so it can only be discarded", m.Why)
@@ -192,11 +204,11 @@ func (m Message) refusal(o ReplayOptions) error {
 	case m.Cancelled():
 		return errCancelled
 	case o.IfNotFound:
-		return m.noLookup
+		return m.CheckLookup()
 	case m.Repairs(o):
 		return m.repairRefusal(o)
 	case m.Superseded() && !o.KeepPayload:
 		return ErrSuperseded
 	}
-	return m.noReplay[choice{o.Asserted, o.NewKey}]
+	return m.check(choice{asserted: o.Asserted, newKey: o.NewKey})
 }

@@ -20,7 +20,7 @@
 // request, and its clients use Follow to send all the requests of a larger action.
 //
 //	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
-//	    replay.
+//	    replay. A Message without a verdict is not replayed.
 //	O6  A bulk replay of tasks runs only the executions whose verdict is "safe". It also runs
 //	    those with the verdict "handler changed", if the filter selects them explicitly.
 //	O10 An inherited dead letter is replayed only with an assertion, and never repaired. That is one

@@ -17,5 +17,5 @@ var whyStartOver = claim.ErrStaleRead.Error() + "; nothing was applied, so a rep
 // CanStartOver reports whether the task has a stale read, and a replay with a new key would start it again with an empty
 // journal. That replay is a repair with the same payload (exclusive/X7).
 func (m Message) CanStartOver() bool {
-	return m.Verdict == Inert && m.Claim.HasStaleRead() && m.noRepair == nil && !m.NeverRan() && !m.Superseded()
+	return m.Verdict == Inert && m.Claim.HasStaleRead() && m.Repairable() == nil && !m.NeverRan() && !m.Superseded()
 }

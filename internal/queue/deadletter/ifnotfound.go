@@ -34,8 +34,9 @@ func (r Record) CheckLookup() error {
 	return checkLookup(verdict, r.Claim)
 }
 
-// CheckLookup returns a NoLookupError unless the dead letter can be replayed if not found, once the delay has passed.
-func (m Message) CheckLookup() error { return m.noLookup }
+// CheckLookup returns nil if the dead letter can be replayed if not found, once the delay has passed. After Judge, any
+// other result is a NoLookupError.
+func (m Message) CheckLookup() error { return m.check(choice{lookup: true}) }
 
 func (m Message) refuseLookup() error {
 	if m.OfAnotherRun() {

@@ -23,7 +23,7 @@ func (m Message) Permits() (p Permits) {
 	if c != nil && c.Stopped() {
 		return Permits{Resolve: m.resolvable()}
 	}
-	p.Repair, p.Resolve = m.noRepair == nil, m.resolvable()
+	p.Repair, p.Resolve = m.Repairable() == nil, m.resolvable()
 	if m.Compensation.OnlyCheckLeft() || c != nil && c.Effect() == journal.EffectCompensated && !c.ReplaysChildren() {
 		return p // a replay may be accepted, but has nothing left to run
 	}
@@ -35,7 +35,7 @@ func (m Message) Permits() (p Permits) {
 	p.NewKey = allows(false, true) || asserts && allows(true, true)
 	// With a changed handler, an assertion helps only if a call is in doubt.
 	if asserts && (m.Verdict != HandlerChanged || inDoubt(c)) {
-		p.Assert, p.AssertNewKey, p.IfNotFound = true, c != nil && c.StoredError(), m.noLookup == nil
+		p.Assert, p.AssertNewKey, p.IfNotFound = true, c != nil && c.StoredError(), m.CheckLookup() == nil
 	}
 	return p
 }

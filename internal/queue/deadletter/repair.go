@@ -27,7 +27,7 @@ const (
 // Repairable returns nil if an operator may repair the message, that is, replay it with another body (claim/C20).
 // Otherwise it returns why not. There is a second kind of repair, for a message whose key was first used with a
 // different payload: the message's unchanged body replaces that first payload.
-func (m Message) Repairable() error { return m.noRepair }
+func (m Message) Repairable() error { return m.check(choice{repair: true}) }
 
 // refuseRepair refuses another payload unless something proves that the present one has had no effect.
 func (m Message) refuseRepair() error {
@@ -140,15 +140,16 @@ func (m Message) Repairs(o ReplayOptions) bool {
 
 // repairRefusal returns the Decision's refusal of a replay that changes the payload, or nil.
 func (m Message) repairRefusal(o ReplayOptions) error {
+	err := m.Repairable()
 	switch {
 	case o.Asserted:
 		return ErrAssertedRepair
-	case m.noRepair == nil:
+	case err == nil:
 		return nil
 	case m.Claim != nil && m.Claim.Stopped():
-		return fmt.Errorf("its payload cannot be replaced: %w; discard this dead letter, and send any further work under another key", m.noRepair)
+		return fmt.Errorf("its payload cannot be replaced: %w; discard this dead letter, and send any further work under another key", err)
 	}
-	return fmt.Errorf("its payload cannot be replaced: %w", m.noRepair)
+	return fmt.Errorf("its payload cannot be replaced: %w", err)
 }
 
 // repair returns the message to send for a replay that changes the payload. Either o.Body or the dead letter's own body

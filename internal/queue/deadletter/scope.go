@@ -30,6 +30,7 @@ func (s Scope) OnlyInherited(o ReplayOptions) bool { return o.Asserted && !s.Nam
 func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead, error) {
 	out, err := m.Replay(o)
 	switch {
+	case m.refusals == nil: // it was not judged, so err refuses it, and it must not join a run either
 	case s.Named:
 	case s.OnlyInherited(o) && !m.Inherited:
 		err = ExcludedError("an assertion about a selection covers only inherited dead letters")

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,33 @@ func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) {
 		}
 		if _, state, _ := claim.Acquire(&c, 0, replay, "worker", claim.Policy{MaxStarts: 8}); verdict != test.want || state.Kind != test.replay {
 			t.Errorf("%s: verdict %q, and the replay is %s; want %q and %s", name, verdict, state.Kind, test.want, test.replay)
+		}
+	}
+}
+
+// A dead letter that Judge has not seen is neither replayed nor offered for a replay, even if its verdict is set by
+// hand (deadletter/O4).
+func TestDecision_RefusesEveryReplayUntilJudged(t *testing.T) {
+	now := time.Now()
+	for _, d := range []Decision{{}, {Verdict: Safe}} {
+		m := Message{Dead: delivery.Dead{Reason: message.InvalidPayload, Metadata: delivery.Metadata{OriginalEnqueuedAt: now}}, Run: 1, Decision: d}
+		for _, o := range []ReplayOptions{{}, {Asserted: true}, {NewKey: true}, {Asserted: true, NewKey: true}, {IfNotFound: true}, {Body: []byte("{}")}} {
+			_, err := m.Replay(o)
+			if !errors.Is(err, errUnjudged) {
+				t.Errorf("verdict %q, options %+v: got %v", d.Verdict, o, err)
+			}
+		}
+		_, err := m.ReplayIn(Scope{}, ReplayOptions{}, 2)
+		if !errors.Is(err, errUnjudged) {
+			t.Errorf("verdict %q, joining a run: got %v", d.Verdict, err)
+		}
+		if m.Permits() != (Permits{}) || m.Repairable() == nil || m.CheckLookup() == nil {
+			t.Errorf("verdict %q: permits %+v, repair: %v, lookup: %v", d.Verdict, m.Permits(), m.Repairable(), m.CheckLookup())
+		}
+		m.Judge(nil, now)
+		_, err = m.Replay(ReplayOptions{})
+		if err != nil || m.Repairable() != nil {
+			t.Errorf("once it is judged: replay: %v, repair: %v", err, m.Repairable())
 		}
 	}
 }
