@@ -68,7 +68,7 @@ func translate(fields []string) translation {
 	case n == fieldCount+1 && (fields[dayField] == "?" || fields[weekdayField] == "?" || year.MatchString(fields[fieldCount])):
 		return shortened(n, fields[:fieldCount], "drop the last, which is the year")
 	case n == fieldCount+1:
-		return shortened(n, fields[1:], "drop the first, which is the seconds")
+		return shortened(n, fields[1:], "drop the first, because a schedule has no seconds")
 	case n == fieldCount+2:
 		return shortened(n, fields[1:n-1], "drop the first and the last, which are the seconds and the year")
 	}
