@@ -57,4 +57,19 @@ var startMutants = []mutant{
 		`return o.Consumer == r.item.Consumer`, `return o.Consumer == r.item.Consumer && o == r.Own`,
 		"../test/library.TestSchedule_BelongsToOneConsumer",
 	},
+	{
+		"T7", "a rollback repeats the times of the renamed schedule", "core/schedule/rename.go",
+		`return c != nil && !c.AwaitsMessage(), err`, `return c != nil && false, err`,
+		"../test/library.TestScheduleRename_RollbackRepeatsNoTime",
+	},
+	{
+		"T7", "an older schedule counts as a rename", "core/schedule/rename.go",
+		`since.After(r.item.lastTime())`, `!since.IsZero()`,
+		"../test/library.TestScheduleRename_IsNotInferredForAnOlderSchedule",
+	},
+	{
+		"T7", "a time that is not missed is skipped", "core/schedule/rename.go",
+		`if !r.punctual ||`, `if true ||`,
+		"../test/library.TestScheduleRename_PunctualTimeAlwaysRuns",
+	},
 }

@@ -2,7 +2,7 @@ package cosmos
 
 import (
 	"context"
-	"errors"
+	"time"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/schedule"
@@ -45,18 +45,32 @@ func (s Schedules) Write(ctx context.Context, taskType string, item schedule.Sto
 	return item, err
 }
 
-// Live implements [schedule.Store]. It reads the primary replica, because a worker that misses a newer one's
-// registration would restore its own schedule.
+// Live implements [schedule.Store].
 func (s Schedules) Live(ctx context.Context, taskType string) (owners []schedule.Owner, _ error) {
-	o := &operation{name: "read " + workersID, id: workersID}
-	record, err := readFromPrimary[registry.Record](ctx, s.d, o)
-	if errors.Is(err, message.ErrNotFound) {
-		return nil, nil
-	}
-	for _, setup := range record.LiveSetups(o.serverTime()) {
+	record, now, err := s.registrations(ctx)
+	for _, setup := range record.LiveSetups(now) {
 		if own, has := setup.Schedules[taskType]; has {
 			owners = append(owners, schedule.Owner{Consumer: setup.Consumer, Schedule: own})
 		}
 	}
 	return owners, err
+}
+
+// Deployments implements [schedule.Store].
+func (s Schedules) Deployments(ctx context.Context, consumer string) (all []schedule.Deployment, _ error) {
+	record, now, err := s.registrations(ctx)
+	for _, r := range record.Fleet(now).Registrations {
+		if r.Consumer == consumer {
+			all = append(all, schedule.Deployment{Schedules: r.Schedules, Since: r.Since})
+		}
+	}
+	return all, err
+}
+
+// registrations reads the primary replica, because a worker that misses a newer one's registration would restore its own
+// schedule, or repeat the other's times.
+func (s Schedules) registrations(ctx context.Context) (_ registry.Record, now time.Time, _ error) {
+	o := &operation{name: "read " + workersID, id: workersID}
+	record, err := readFromPrimary[registry.Record](ctx, s.d, o)
+	return record, o.serverTime(), ignore(message.ErrNotFound, err)
 }

@@ -13,7 +13,9 @@ import (
 const (
 	// MaxLate is how long after its time a task may start. No claim expires sooner, so a repeated start finds its task.
 	MaxLate = message.TaskLifetime
-	// MaxSkips limits Item.Skips.
+	// MaxAhead is how long before its time a task may be started by hand. No claim expires sooner, so the schedule finds it.
+	MaxAhead = message.TaskLifetime
+	// MaxSkips limits Item.Skips and Item.Renamed.
 	MaxSkips = 10
 
 	maxCounted = 366 * 24 * time.Hour // limits the work of counting missed times
@@ -32,12 +34,22 @@ type Item struct {
 	Last    Occurrence `json:"last,omitzero"`    // the time that was named last
 	Skipped int        `json:"skipped,omitzero"` // how many times will never run
 	Skips   []Skip     `json:"skips,omitempty"`  // the newest of those, oldest first; up to MaxSkips
+
+	// The fields below serve T7. A 0.7.0 worker erases them when it writes the item.
+
+	Since time.Time `json:"since,omitzero"` // the schedule was first registered no later than this
+	// TookOver has, for each type that was scheduled in this one's place, when a worker with this one was back.
+	TookOver map[string]time.Time `json:"tookOver,omitempty"`
+	// Renamed has the newest skipped times that such a type has started, oldest first; up to MaxSkips. They are not in
+	// Skips, for which taskctl prints the commands that run them.
+	Renamed []Skip `json:"renamed,omitempty"`
 }
 
 // Skip is a time that never starts by itself.
 type Skip struct {
 	Due time.Time `json:"due"`
-	At  time.Time `json:"at"` // when it was skipped
+	At  time.Time `json:"at"`           // when it was skipped
+	Key string    `json:"key,omitzero"` // in Item.Renamed: the key of the task that the time has
 }
 
 // Occurrence is a time that a worker has named.
@@ -113,6 +125,10 @@ func (i Item) abandon(now time.Time) Item {
 }
 
 func (i *Item) skip(due, now time.Time) {
-	kept := i.Skips[max(len(i.Skips)-MaxSkips+1, 0):]
-	i.Skipped, i.Skips = i.Skipped+1, append(slices.Clip(kept), Skip{due, now})
+	i.Skipped, i.Skips = i.Skipped+1, appendSkip(i.Skips, Skip{Due: due, At: now})
+}
+
+// appendSkip returns a new list, without the oldest entry if the list is full.
+func appendSkip(skips []Skip, s Skip) []Skip {
+	return append(slices.Clip(skips[max(len(skips)-MaxSkips+1, 0):]), s)
 }

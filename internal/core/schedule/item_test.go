@@ -88,9 +88,9 @@ func TestAdopt_KeepsOnlyWhatTheNewOwnerCanFinish(t *testing.T) {
 	other := Owner{Consumer: "other", Schedule: before.Schedule}
 	for name, want := range map[string]Item{
 		"missed":     {Owner: owner("@daily", "UTC", message.MissedLatest), Through: before.Through, Last: before.Last},
-		"expression": {owner("@hourly", "UTC", message.MissedAll), now, before.Last, 2, nil},
-		"zone":       {owner("@daily", "Asia/Tokyo", message.MissedAll), now, before.Last, 2, nil},
-		"consumer":   {other, before.Through, Occurrence{}, 1, nil},
+		"expression": {Owner: owner("@hourly", "UTC", message.MissedAll), Through: now, Last: before.Last, Skipped: 2},
+		"zone":       {Owner: owner("@daily", "Asia/Tokyo", message.MissedAll), Through: now, Last: before.Last, Skipped: 2},
+		"consumer":   {Owner: other, Through: before.Through, Skipped: 1},
 	} {
 		lastSkipped := map[int]time.Time{1: march(1, 0), 2: march(3, 0)}[want.Skipped]
 		if got := before.adopt(want.Owner, timesOf(t, before.Owner), now, now); !matches(got, want, lastSkipped) {

@@ -20,6 +20,8 @@ const (
 	Interval = time.Minute
 	// startTimeout limits the start of a task and its record, which a shutdown does not interrupt.
 	startTimeout = 10 * time.Second
+
+	whyNotNamed = "they are over 21 days late, or only the latest missed time runs"
 )
 
 // Stored is an item as it was read or written.
@@ -36,6 +38,8 @@ type Store interface {
 	Write(ctx context.Context, taskType string, s Stored) (Stored, error)
 	// Live returns the schedules that live workers have for the type. The worker that started last comes first.
 	Live(ctx context.Context, taskType string) ([]Owner, error)
+	// Deployments returns the registered configurations of a consumer's workers.
+	Deployments(ctx context.Context, consumer string) ([]Deployment, error)
 }
 
 // ErrRejected is wrapped by the error of a start that can never succeed.
@@ -51,13 +55,17 @@ type Runner struct {
 	Pauses func(context.Context) ([]typestate.Pause, error)
 	// Start starts a task unless it has been started, and returns the id of its claim.
 	Start func(ctx context.Context, taskType, key string, payload []byte) (string, error)
-	Log   *slog.Logger // has the attribute "type"
+	// ClaimID returns the id that Start returns.
+	ClaimID   func(taskType, key string) string
+	Schedules map[string]message.Schedule // all of this worker's, by type
+	Log       *slog.Logger                // has the attribute "type"
 
 	item     Stored
 	times    cron.Times // of item
 	named    time.Time  // the time that this worker has named last, or may have
 	yielded  time.Time  // when this worker first read the item, or last left the schedule to a live worker
 	standsBy bool       // another consumer has the schedule
+	punctual bool       // this worker has searched for renames, and no time has had to wait since
 }
 
 var retryAfter = backoff.Policy{Min: time.Second, Max: Interval}
@@ -126,6 +134,10 @@ func (r *Runner) contest(ctx context.Context) (wait time.Duration, _ error) {
 			return wait, err
 		}
 	}
+	skipped, err := r.skipRenamed(ctx) // adopt would list those times as not run
+	if skipped || err != nil {
+		return 0, err
+	}
 	// This worker may have woken for a time that its own expression has too, after the one that decided has gone.
 	return r.replace(ctx, r.item.adopt(r.Own, r.times, r.yielded, r.item.Now))
 }
@@ -143,6 +155,10 @@ func (r *Runner) replace(ctx context.Context, next Item) (time.Duration, error) 
 
 // advance starts at most one task of the stored schedule.
 func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
+	skipped, err := r.skipRenamed(ctx)
+	if skipped || err != nil {
+		return 0, err
+	}
 	now, last := r.item.Now, r.item.Last
 	if last.Unrecorded() {
 		if left := Interval - now.Sub(last.NamedAt); left > 0 && !last.Due.Equal(r.named) {
@@ -156,11 +172,12 @@ func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
 	}
 	ready, err := r.ready(ctx, next)
 	if !ready {
+		r.punctual = r.punctual && err != nil
 		return r.pollAfter(message.Latest(next, last.NamedAt)), err
 	}
 	named := r.item.name(r.times, now)
 	r.named = named.Last.Due
-	err = r.write(ctx, named, "they are over 21 days late, or only the latest missed time runs") // T1
+	err = r.write(ctx, named, whyNotNamed) // T1
 	if overtaken(err) {
 		r.named = time.Time{}
 	}
@@ -214,12 +231,25 @@ func (r *Runner) start(ctx context.Context) (_ time.Duration, err error) {
 // write replaces the item, unless another worker has. why is logged if the new version skips times.
 func (r *Runner) write(ctx context.Context, next Item, why string) error {
 	skipped := next.Skipped - r.item.Skipped
-	err := r.use(r.Store.Write(ctx, r.Type, Stored{Item: next, ETag: r.item.ETag}))
-	if err == nil && skipped > 0 {
-		r.Log.LogAttrs(ctx, slog.LevelWarn, "scheduled times skipped", slog.Int("count", skipped), slog.String("key", Key(r.Type, next.Skips[len(next.Skips)-1].Due)), slog.String("cause", why),
-			slog.String("missed", next.Missed), slog.String("remedy", "taskctl schedules lists the skipped times, and how to run those that are needed"))
+	err := r.save(ctx, next)
+	if err == nil {
+		r.warnSkipped(ctx, skipped, why)
 	}
 	return err
+}
+
+// save is write without the log.
+func (r *Runner) save(ctx context.Context, next Item) error {
+	next.Since = cmp.Or(next.Since, r.item.Through, next.Through)
+	return r.use(r.Store.Write(ctx, r.Type, Stored{Item: next, ETag: r.item.ETag}))
+}
+
+// warnSkipped logs that the last write has added count times to the item's Skips.
+func (r *Runner) warnSkipped(ctx context.Context, count int, why string) {
+	if count > 0 {
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "scheduled times skipped", slog.Int("count", count), slog.String("key", Key(r.Type, r.item.Skips[len(r.item.Skips)-1].Due)), slog.String("cause", why),
+			slog.String("missed", r.item.Missed), slog.String("remedy", "taskctl schedules lists the skipped times, and how to run those that are needed"))
+	}
 }
 
 // use makes the result of a read or write the current item.

@@ -48,6 +48,8 @@ type ScheduleView struct {
 	Skipped     int       `json:"skipped"` // the times that never start by themselves
 	// NotRun has those of the newest skipped times that have no task, oldest first.
 	NotRun []time.Time `json:"notRun,omitempty"`
+	// Renamed has the tasks of the newest times that were skipped because they had started under another name, oldest first.
+	Renamed []ScheduledTask `json:"renamed,omitempty"`
 
 	Waiting *ScheduleWait `json:"waiting,omitzero"`
 	Late    bool          `json:"late"` // a missed time should have started, and no rule of the schedule delays it
@@ -101,6 +103,14 @@ func (o *Operator) registeredSchedules() map[string]message.Schedule {
 		}
 	}
 	return all
+}
+
+// OccurrenceID returns the claim id that workers with the setup give the task of a scheduled time.
+func OccurrenceID(setup registry.Setup, taskType, key string) string {
+	if setup.TypeFrom == decoder.NoType {
+		taskType = ""
+	}
+	return decoder.ClaimID(setup.Consumer, taskType, key)
 }
 
 // asOccurrence returns the request as the schedule would make it, if it has the key that a schedule gives its tasks. It
@@ -176,15 +186,13 @@ func (o *Operator) readSchedule(ctx context.Context, store schedule.Store, s *sc
 // skippedWithoutTask returns the skipped times that no operator has started. It omits those that were skipped so long ago
 // that the claim of such a start may have expired.
 func (o *Operator) skippedWithoutTask(ctx context.Context, taskType string, item schedule.Stored) (times []time.Time, _ error) {
-	messageType := taskType
-	if setup, _ := o.WorkflowSetup(); setup.TypeFrom == decoder.NoType {
-		messageType = ""
-	}
+	setup, _ := o.WorkflowSetup()
+	setup.Consumer = item.Consumer
 	for _, skip := range item.Skips {
 		if item.Now.Sub(skip.At) > schedule.MaxLate {
 			continue
 		}
-		c, err := o.manager().ReadPrimary(ctx, decoder.ClaimID(item.Consumer, messageType, schedule.Key(taskType, skip.Due)))
+		c, err := o.manager().ReadPrimary(ctx, OccurrenceID(setup, taskType, schedule.Key(taskType, skip.Due)))
 		if err != nil {
 			return nil, err
 		}
@@ -206,6 +214,11 @@ func (s *scheduleState) view() ScheduleView {
 	}
 	if s.previous != nil {
 		v.Last.Status = s.previous.Claim.Status.Name()
+	}
+	for _, skip := range item.Renamed {
+		if item.Now.Sub(skip.At) <= schedule.MaxLate {
+			v.Renamed = append(v.Renamed, ScheduledTask{Key: skip.Key, Due: skip.Due})
+		}
 	}
 	if item.Last.Unrecorded() {
 		v.Missed, v.FirstMissed = 1, item.Last.Due

@@ -24,7 +24,8 @@ func (a *app) schedules() *cobra.Command {
 expression, last task and next time, and why it waits. Times are in UTC.
 
 A missed time has passed and has not started yet. A skipped time never starts by itself:
-the command prints how to run each of the last ten, for 21 days or until it has a task.`,
+the command prints how to run each of the last ten, for 21 days or until it has a task.
+For a time that started under another name before a rollback, it prints that task's key.`,
 		Example: `  taskctl schedules --queue jobs`,
 	}
 	t := &target{app: a}
@@ -58,6 +59,9 @@ func (t *target) listSchedules(ctx context.Context) error {
 		}
 		if last.Status == claim.StatusFailed.Name() {
 			next = append(next, v.Type+": its last task has failed; for the next steps: "+commandLine("get", []string{last.Key}, t.flags()))
+		}
+		for _, task := range v.Renamed {
+			next = append(next, v.Type+": "+formatTime(task.Due)+" was skipped, because it had started under another name, as "+task.Key)
 		}
 		for _, due := range v.NotRun {
 			next = append(next, v.Type+": only if this skipped time is needed: "+commandLine("start", []string{schedule.Key(v.Type, due), v.Type}, t.flags()))
