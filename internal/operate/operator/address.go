@@ -231,9 +231,13 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 	if err := l.checkCase(); err != nil {
 		return none, err
 	}
-	origin := &claim.Origin{Consumer: l.ConsumerName(), Type: decoder.Storable(l.messageType), Key: decoder.Storable(l.to.Key), TypeFrom: s.TypeFrom != ""}
-	c := claim.Claim{ID: l.presentID, TaskType: decoder.Storable(name), Origin: origin, Status: claim.StatusInProgress, Run: 1}
-	return claim.Stored{Claim: c, WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
+	return claim.Stored{Claim: l.earlyClaim(name), WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
+}
+
+// earlyClaim is the part of newClaim that checks nothing.
+func (l *locator) earlyClaim(handler string) claim.Claim {
+	origin := &claim.Origin{Consumer: l.ConsumerName(), Type: decoder.Storable(l.messageType), Key: decoder.Storable(l.to.Key), TypeFrom: l.setup.TypeFrom != ""}
+	return claim.Claim{ID: l.presentID, TaskType: decoder.Storable(handler), Origin: origin, Status: claim.StatusInProgress, Run: 1}
 }
 
 // lacksScope reports whether the workers derive keys from an event's source or topic and its id, and key has no such form.

@@ -122,6 +122,10 @@ func (m *marking) prepare(ctx context.Context) (err error) {
 		return l.reject("the key is empty: pass the key of the task's message")
 	}
 	l.to.Key = m.Keys[0]
+	if l.namesScheduledTimes(m.Keys) { // their type is the handler's name, whatever producers send
+		m.pattern = l.earlyClaim(l.messageType)
+		return nil
+	}
 	if container := m.projection(); container != "" {
 		return l.reject("projection %s applies its messages, and reads no marks: have its function ignore old events, or pass a handler's type", container)
 	}

@@ -115,7 +115,7 @@ func OccurrenceID(setup registry.Setup, taskType, key string) string {
 
 // asOccurrence returns the request as the schedule would make it, if it has the key that a schedule gives its tasks. It
 // rejects a key or payload with which one of the schedule's times would run twice, or for another time.
-func (o *Operator) asOccurrence(setup registry.Setup, r StartRequest) (StartRequest, error) {
+func (o *Operator) asOccurrence(ctx context.Context, setup registry.Setup, r StartRequest) (StartRequest, error) {
 	s := cmp.Or(o.registeredSchedules()[r.Type], setup.Schedules[r.Type])
 	if r.Scheduled || s == (message.Schedule{}) {
 		return r, nil
@@ -136,7 +136,29 @@ func (o *Operator) asOccurrence(setup registry.Setup, r StartRequest) (StartRequ
 	if scheduled && !bytes.Equal(given, schedule.Payload(due)) {
 		return r, rejectStart("the payload of that scheduled time is %s: pass that, or none", schedule.Payload(due))
 	}
-	return r, nil
+	if scheduled {
+		err = o.checkAhead(ctx, due)
+	}
+	return r, err
+}
+
+// checkAhead rejects the start of a scheduled time whose claim could expire before the schedule reaches that time.
+func (o *Operator) checkAhead(ctx context.Context, due time.Time) error {
+	circumstances, err := o.Records.Circumstances(ctx) // for the clock that the schedule follows
+	earliest := due.Add(-schedule.MaxAhead)
+	if err == nil && circumstances.Now.Before(earliest) {
+		return rejectStart("that scheduled time is over 21 days ahead, so its claim could expire first and the time would run twice: leave it to the schedule, or start it from %s on", earliest.Format(time.RFC3339))
+	}
+	return err
+}
+
+// namesScheduledTimes reports whether the message type has a schedule, and every key has the form that it gives its tasks.
+func (l *locator) namesScheduledTimes(keys []string) bool {
+	_, scheduled := l.registeredSchedules()[l.messageType]
+	return scheduled && !slices.ContainsFunc(keys, func(key string) bool {
+		_, isTime := schedule.DueOf(l.messageType, key)
+		return !isTime
+	})
 }
 
 // scheduleState has everything that decides whether a schedule's next time starts.
@@ -229,6 +251,10 @@ func (s *scheduleState) view() ScheduleView {
 		}
 	}
 	v.Waiting, v.Late = s.wait(v)
+	if v.Waiting != nil && v.Missed > 0 && (v.Waiting.Reason == ScheduleNoWorker || v.Waiting.Reason == SchedulePaused) {
+		v.Waiting.Remedy += "; but if Cosmos DB was restored, missed times may have run already, and would run again: first use taskctl mark-done for each that has, from " +
+			schedule.Key(s.taskType, v.FirstMissed) + " on (see the runbook)"
+	}
 	return v
 }
 
@@ -260,7 +286,7 @@ func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 		ready = message.Latest(ready, s.previous.WrittenAt)
 	}
 	switch {
-	case now.Before(ready):
+	case wait.Running && now.Before(ready):
 		until := "the previous task has not ended, so the next waits until " + ready.UTC().Format(time.RFC3339) + " at most"
 		return &ScheduleWait{ScheduleOverlaps, until, "see what taskctl get shows for " + v.Last.Key + ": once its cause is fixed, it ends by itself; after a cancel, its time can run only under another key"}, false
 	case now.Sub(message.Latest(ready, s.served)) > lateAfter:

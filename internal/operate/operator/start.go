@@ -67,7 +67,7 @@ func (o *Operator) Start(ctx context.Context, setup registry.Setup, r StartReque
 }
 
 func (o *Operator) start(ctx context.Context, setup registry.Setup, r StartRequest) (Started, error) {
-	r, err := o.asOccurrence(setup, r)
+	r, err := o.asOccurrence(ctx, setup, r)
 	if err != nil {
 		return Started{}, err
 	}

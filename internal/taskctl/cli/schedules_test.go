@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
+	"oneeffect/internal/queue/decoder"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/taskctl/command"
 )
@@ -110,4 +111,63 @@ func TestSchedules_NeedAnUpgrade(t *testing.T) {
 		s.expect("doctor", command.ExitOK, "schedule ship & warning & taskctl upgrade")
 		s.expect("start 1 ship", command.ExitFailed, "taskctl upgrade")
 	})
+}
+
+func TestSchedules_ShowTheTaskOfARenamedSchedule(t *testing.T) {
+	for name, typing := range messageTypings {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				for _, handler := range []int{0, 1} {
+					stop := s.startWorker(typing, everyFiveMinutes(handler, message.MissedAll))
+					time.Sleep(6 * time.Minute)
+					stop()
+				}
+				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
+				if shown := s.expect("schedules", command.ExitOK, "ship & 00:10:00 & approve@2000-01-01T00:10:00Z"); shown.names("taskctl start") {
+					t.Errorf("a command would run the time again:\n%+v", shown)
+				}
+				s.expect("schedules -o json", command.ExitOK, `"missed": 0 | "skipped": 1 | "renamed" | "key": "approve@2000-01-01T00:10:00Z"`)
+				s.expect("doctor", command.ExitOK, "schedule ship & holds")
+				s.expectCalls(1)
+			})
+		})
+	}
+}
+
+func TestStart_RejectsAScheduledTimeWhoseClaimCouldExpireFirst(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startWorker(everyFiveMinutes(0, message.MissedAll))
+		s.expect("start ship@2000-01-22T00:05:00Z ship", command.ExitFailed, "21 days & 2000-01-01T00:05:00Z")
+		s.expectCalls(0)
+		s.expect("start ship@2000-01-22T00:00:00Z ship --wait", command.ExitOK, "COMPLETED")
+		s.expect("start ship@2000-06-01T00:01:00Z ship --wait", command.ExitOK, "COMPLETED") // the schedule has no such time
+		s.Hub.Jump(time.Hour)                                                                // the clock of Cosmos DB decides
+		s.expect("start ship@2000-01-22T00:05:00Z ship", command.ExitOK, "started")
+	})
+}
+
+// A restore leaves a schedule's item before times that have run, and those times without claims.
+func TestSchedules_MarkedTimeDoesNotRunAfterARestore(t *testing.T) {
+	for name, typing := range messageTypings {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				messageType := "ship"
+				stop := s.startWorker(typing, everyFiveMinutes(0, message.MissedAll), func(c *workersvc.Config) {
+					if c.TypeFrom == decoder.NoType {
+						messageType = ""
+					}
+				})
+				s.produce("Ship", `{"id":"1","kind":"Ship"}`) // the workers record another message type for the handler
+				produced := s.ship.calls.Load()
+				stop()
+				time.Sleep(11 * time.Minute)
+				s.expect("doctor", command.ExitFailed, "schedule ship & 2 missed & restored & taskctl mark-done & ship@2000-01-01T00:05:00Z")
+				s.expect("mark-done ship@2000-01-01T00:05:00Z --reason=restore --message-type="+messageType, command.ExitOK, "marked")
+				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
+				time.Sleep(time.Minute)
+				s.expect("schedules -o json", command.ExitOK, `"missed": 0 | "skipped": 0 | "key": "ship@2000-01-01T00:10:00Z"`)
+				s.expectCalls(produced + 1)
+			})
+		})
+	}
 }
