@@ -32,6 +32,14 @@ var scheduleHistoryMutants = []promiseMutant{
 		original: `(!w.Running || !now.Before(w.Until))`, replacement: `true`,
 	}, "cron-schedule"},
 	{mutant{
+		invariants: only + "RENAMED", description: "a schedule repeats the times that ran under another name", file: "core/schedule/rename.go",
+		original: `return c != nil && !c.AwaitsMessage(), err`, replacement: `return c != nil && false, err`,
+	}, "renamed-schedule"},
+	{mutant{
+		invariants: only + "RENAMED", description: "a schedule skips a time that no other name has started", file: "core/schedule/rename.go",
+		original: `return c != nil && !c.AwaitsMessage(), err`, replacement: `return c != nil || true, err`,
+	}, "renamed-schedule"},
+	{mutant{
 		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "operate/operator/start.go",
 		original: `err = cmp.Or(o.sendStart(ctx, started, r), noHandler)`, replacement: `err = noHandler; defer func() { _ = o.sendStart(ctx, started, r) }()`,
 	}, "started-tasks"},

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect"
@@ -44,7 +45,7 @@ type stateWrite struct {
 }
 
 func (w *witness) committedSchedule(v cosmosemulator.Version) {
-	if v.ID != scheduleItemID && v.ID != "~workers" {
+	if !strings.HasPrefix(v.ID, schedulePrefix) && v.ID != workersItemID {
 		return
 	}
 	w.mu.Lock()
@@ -69,15 +70,17 @@ type scheduleItem struct {
 		Due   time.Time
 		Claim string
 	}
+	TookOver map[string]time.Time
+	Renamed  []struct{ Key string }
 }
 
 func (i scheduleItem) unrecorded() bool { return !i.Last.Due.IsZero() && i.Last.Claim == "" }
 
-func (s *simulation) scheduleItems() (items []scheduleItem) {
+func (s *simulation) scheduleItems(taskType string) (items []scheduleItem) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	for _, w := range s.h.states {
-		if item := (scheduleItem{write: w}); w.ID == scheduleItemID {
+		if item := (scheduleItem{write: w}); w.ID == schedulePrefix+taskType {
 			s.Must(json.Unmarshal(w.Text, &item))
 			items = append(items, item)
 		}
@@ -95,7 +98,7 @@ func (s *simulation) attributed(items []scheduleItem) []scheduleItem {
 			if e.Seq <= item.write.seq {
 				item.clock = message.Latest(item.clock, e.At)
 			}
-			if e.Key == scheduleItemID && e.ETagAfter == item.ETag && e.ETagBefore != item.ETag && e.Operation != "read" {
+			if e.Key == item.write.ID && e.ETagAfter == item.ETag && e.ETagBefore != item.ETag && e.Operation != "read" {
 				item.by = e.Client
 			}
 		}
@@ -104,7 +107,7 @@ func (s *simulation) attributed(items []scheduleItem) []scheduleItem {
 }
 
 func (s *simulation) checkSchedule() {
-	owed, items, claims := s.scheduleOwes(), s.attributed(s.scheduleItems()), s.claimsByKey(reportsQueue, archiveQueue)
+	owed, items, claims := s.scheduleOwes(), s.attributed(s.scheduleItems(reportType)), s.claimsByKey(reportsQueue, archiveQueue)
 	s.expect(checkEnds, owed == "", "the schedule is unfinished: %s", owed)
 	named := map[string]scheduleItem{} // by the task's key: the version that first named its time
 	var adopted scheduleItem           // the version that brought the present expression
@@ -226,7 +229,7 @@ func (s *simulation) checkAdoption(earlier []scheduleItem, next scheduleItem) {
 	}
 	decides := true
 	for _, w := range s.h.states[:next.write.ordinal] {
-		if w.ID != scheduleItemID {
+		if w.ID == workersItemID {
 			decides = decides && w.seq > since || !s.outranked(w, old.Consumer, next)
 		}
 	}

@@ -23,7 +23,9 @@ const (
 	cronSchedule, clerk        = "cron-schedule", "clerk" // the feature, and its kind of process
 	reportsQueue, archiveQueue = "reports", "archive"     // the queues of the first and the second consumer
 	reportType                 = "report"
-	scheduleItemID             = "~schedule:" + reportType
+	scheduleItemID             = schedulePrefix + reportType
+
+	schedulePrefix, workersItemID = "~schedule:", "~workers"
 
 	deploysExpression = "a worker restarts with another expression"
 	pausesSchedule    = "an operator pauses a scheduled type"
@@ -256,11 +258,20 @@ func (s *simulation) startClerk(r *running) {
 	s.runConsumer(r, w, s.clockOf(id))
 }
 
-func occurrenceKey(due time.Time) string { return reportType + "@" + due.Format(time.RFC3339) }
+func occurrenceKey(due time.Time) string { return keyOfTime(reportType, due) }
+
+func keyOfTime(taskType string, due time.Time) string {
+	return taskType + "@" + due.Format(time.RFC3339)
+}
 
 // scheduleOwes returns what the schedule has yet to do, or "".
 func (s *simulation) scheduleOwes() string {
-	items, final := s.scheduleItems(), planned[schedulePlan](s.plan).Final
+	return s.owedBy(reportType, planned[schedulePlan](s.plan).Final, reportsQueue, archiveQueue)
+}
+
+// owedBy returns what a type's schedule with the final expression, or a task of the consumers, has yet to do, or "".
+func (s *simulation) owedBy(taskType, final string, consumers ...string) string {
+	items := s.scheduleItems(taskType)
 	if len(items) == 0 {
 		return "its item does not exist"
 	}
@@ -272,7 +283,7 @@ func (s *simulation) scheduleOwes() string {
 	case len(timesOf(final, item.Through, firstHour.Add(time.Hour))) > 0:
 		return "it has only come to " + clockTime(item.Through)
 	}
-	for key, versions := range s.claimsByKey(reportsQueue, archiveQueue) {
+	for key, versions := range s.claimsByKey(consumers...) {
 		if !slices.ContainsFunc(versions, claimVersion.ended) {
 			return key + " has not ended"
 		}

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/queue/decoder"
 )
 
-// This file has the downstream, the operator and the common check of the features "cron-schedule" and "started-tasks".
+// This file has the downstream, the operator and the common check of the features "cron-schedule", "renamed-schedule" and "started-tasks".
 
 // keyedLedger is a downstream that honours idempotency keys. It maps a task's key to the idempotency key of each of its effects.
 type keyedLedger struct {
