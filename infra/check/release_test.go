@@ -31,12 +31,14 @@ var releases = []release{
 		version: "0.5.0", commit: "30e376bd",
 		changed: regexp.MustCompile(namedMode + `|"args":null,|,"enableSoftDelete":true|"enablePurgeProtection":null,|,"networkSecurityGroup":null|,"maxSizeInMegabytes":5120`),
 		added: func(r arm.Resource) bool {
-			return r.Name == "queue size" || strings.Contains(strings.Join(agree.Grants([]arm.Resource{r}), ","), "pull-abac")
+			return isScheduleAlert(r) || r.Name == "queue size" || strings.Contains(strings.Join(agree.Grants([]arm.Resource{r}), ","), "pull-abac")
 		},
 	},
-	{version: "0.6.0", commit: "3946bc4d", hasConsole: true, changed: regexp.MustCompile(namedMode), added: func(arm.Resource) bool { return false }},
-	{version: "0.7.0", commit: "29a8ff33", hasConsole: true, changed: regexp.MustCompile(`^$`), added: func(arm.Resource) bool { return false }},
+	{version: "0.6.0", commit: "3946bc4d", hasConsole: true, changed: regexp.MustCompile(namedMode), added: isScheduleAlert},
+	{version: "0.7.0", commit: "29a8ff33", hasConsole: true, changed: regexp.MustCompile(`^$`), added: isScheduleAlert},
 }
+
+func isScheduleAlert(r arm.Resource) bool { return r.Name == "schedule misses times" }
 
 // checkKept checks that a deployment of the release keeps each resource with its properties. That also finds a
 // misspelt property of an API version that the compiler does not know.
