@@ -78,13 +78,19 @@ func (w *Worker) warnOfStart(ctx context.Context, handler, warning string) {
 }
 
 // Wait returns once the task has completed, failed or been cancelled. A failed task is no error, so check
-// [TaskInfo.Status].
+// [TaskInfo.Status]. While an operator's replay of a failed task is queued, Wait continues.
+//
+// A failed task is not "not done": some of its effect may exist, and an operator may still replay it. So never start
+// its work under a new key, which could make the change twice. Report it as pending, and call Wait or Get again later.
 //
 // If ctx expires or is cancelled first, Wait returns the last state that it has seen, and the context's error. The task
 // continues, so do not report that it has failed: respond with 202, and call Wait or [Worker.Get] again later.
 //
-// Give ctx a deadline, because Wait also waits for a task that has no claim, as after a mistyped key. It reads the
-// claim every 50 milliseconds at first, and later once a second. It works wherever Get does.
+// Give ctx a deadline, because Wait also waits for a task that has no claim, as after a mistyped key, and through an
+// outage of Cosmos DB. It works wherever Get does.
+//
+// Between two reads of the claim, Wait pauses for a quarter of the time that it has waited, and at most two seconds.
+// For a claim under 1 KB, five seconds cost up to 30 request units, and a minute up to 80.
 func (w *Worker) Wait(ctx context.Context, task Ref) (info TaskInfo, err error) {
 	to := operator.Address{Key: task.Key, MessageType: task.MessageType}
 	seen := func(t workersvc.Task) { info = infoOfTask(t) }

@@ -73,7 +73,13 @@ func Await(ctx context.Context, cfg Config, deps process.Deps, to operator.Addre
 	if !cfg.Enabled() {
 		return errReadExecution
 	}
-	return cfg.withOperator(ctx, deps, actionRead, func(op *operator.Operator, setup registry.Setup) error {
-		return awaitTask(ctx, op, setup, to, seen)
+	return cfg.withConnections(ctx, deps, func(conns process.Connections) error {
+		return operator.Poll(ctx, func() (done bool, err error) { // an outage also fails the read of the registrations
+			err = cfg.withRegistered(ctx, conns, actionRead, func(op *operator.Operator, setup registry.Setup) error {
+				done = true
+				return awaitTask(ctx, op, setup, to, seen)
+			})
+			return done, err
+		})
 	})
 }
