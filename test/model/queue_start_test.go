@@ -151,6 +151,8 @@ func (startRecords) Circumstances(context.Context) (claim.Circumstances, error) 
 	return claim.Circumstances{Now: now}, nil
 }
 
+func (startRecords) AddScopes(context.Context, []registry.Scope) error { return nil }
+
 type startRecord struct {
 	claim.Record
 	call *startCall

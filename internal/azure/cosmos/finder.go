@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/go-json-experiment/json/jsontext"
@@ -48,24 +47,33 @@ func (f Finder) LastScopes() []registry.Scope {
 // AddScopes adds to the stored list of scopes, which tools combine with a message's key to compute its claim id or
 // receipt key. It writes only if a scope is new. If the list is full, the oldest scopes are dropped.
 func (f Finder) AddScopes(ctx context.Context, scopes []registry.Scope) error {
+	complete := func(stored []registry.Scope) bool {
+		return !slices.ContainsFunc(scopes, func(s registry.Scope) bool { return !slices.Contains(stored, s) })
+	}
 	stored, err := f.Scopes(ctx)
-	if err != nil || !slices.ContainsFunc(scopes, func(s registry.Scope) bool { return !slices.Contains(stored, s) }) {
+	if err != nil || complete(stored) {
 		return err
 	}
 	if err := f.d.requireFormatMarker(ctx); err != nil {
 		return err
 	}
-	return f.scopeList().update(ctx, func(all []registry.Scope, _ time.Time) (kept []registry.Scope) {
+	_, err = f.scopeList().modify(ctx, func(list *storedList[registry.Scope]) (changed bool) {
+		if complete(list.entries) { // concurrent starts add the same scope
+			return false
+		}
+		var kept []registry.Scope
 		byConsumer := map[string]int{}
-		for _, s := range slices.Backward(append(all, scopes...)) {
+		for _, s := range slices.Backward(append(list.entries, scopes...)) {
 			if len(kept) < maxListEntries && byConsumer[s.Consumer] < registry.MaxScopes && !slices.Contains(kept, s) {
 				kept = append(kept, s)
 				byConsumer[s.Consumer]++
 			}
 		}
 		slices.Reverse(kept)
-		return kept
+		list.entries = kept
+		return true
 	})
+	return err
 }
 
 // Claim reads a claim, or returns message.ErrNotFound.

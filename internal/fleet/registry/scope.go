@@ -8,6 +8,11 @@ type Scope struct {
 	KeyPrefix string `json:"keyPrefix,omitzero"` // the CloudEvent's source or the Event Grid topic, followed by a space
 }
 
+// StartsOf returns the name under which a consumer's starts record their message types, in place of Scope.Consumer.
+// A search by key tries those types too. They prove nothing about producers' messages, so the checks of a message
+// type, which select scopes by the consumer's own name in every release, must not see them.
+func StartsOf(consumer string) string { return "~starts:" + consumer }
+
 // MaxScopes limits how many combinations of message type and key prefix are recorded for one consumer.
 const MaxScopes = 64
 

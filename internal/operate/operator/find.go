@@ -42,9 +42,9 @@ type Found struct {
 
 // Find returns the claims and receipts that standalone workers have stored under a message key, however old they are.
 // It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
-// messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope). If
-// that finds no task, or the workers have -type-from, it also reads the key index, which lists workflows by key (see
-// claim.BusinessKeyEntry). If a read fails, Find returns the error together with what the other reads found.
+// messageTypes, the handlers' names, and the types and key prefixes that workers and starts have recorded
+// (registry.Scope). If that finds no task, or the workers have -type-from, it also reads the key index, which lists
+// workflows by key (see claim.BusinessKeyEntry). After an error, Find still returns what the other reads found.
 //
 // Find also returns the task that FindRelative finds, under that task's own key.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
@@ -73,7 +73,7 @@ func findByKey(ctx context.Context, store FindStore, setups []registry.Setup, ke
 		if hasHandlers {
 			consumers[setup.Consumer] = consumers[setup.Consumer] || setup.TypeFrom != ""
 		}
-		for _, candidate := range candidates(setup, recorded, key, messageTypes) {
+		for _, candidate := range candidates(setup, recorded, key, append(startedTypes(recorded, setup.Consumer), messageTypes...)) {
 			if hasHandlers && !slices.Contains(claims, candidate) {
 				claims = append(claims, candidate)
 			}

@@ -42,6 +42,26 @@ func (l *locator) knownTypes(scopes []registry.Scope) (recorded, unusedHandlers 
 	return slices.Compact(slices.Sorted(slices.Values(recorded))), unusedHandlers
 }
 
+// recordStartType lets Find reach a task that is about to be started, whatever handlers the workers have later. It
+// makes a request only for a message type that is not in l.scopes.
+func (l *locator) recordStartType(ctx context.Context) error {
+	scope := registry.Scope{Consumer: registry.StartsOf(l.ConsumerName()), Type: l.messageType}
+	if l.messageType == "" || slices.Contains(l.scopes, scope) {
+		return nil
+	}
+	return l.Records.AddScopes(ctx, []registry.Scope{scope})
+}
+
+// startedTypes returns the message types that recordStartType has recorded for a consumer.
+func startedTypes(scopes []registry.Scope, consumer string) (types []string) {
+	for _, s := range scopes {
+		if s.Consumer == registry.StartsOf(consumer) {
+			types = append(types, s.Type)
+		}
+	}
+	return types
+}
+
 // selects reports whether one of the handlers may serve the message type.
 func (l *locator) selects(messageType string, handlers ...string) bool {
 	return slices.ContainsFunc(l.handlersOf(messageType), func(name string) bool { return slices.Contains(handlers, name) })

@@ -89,6 +89,8 @@ type Records interface {
 	delivery.Bookmarks
 	// LastScopes returns what Scopes returned last, or nil. It does no I/O.
 	LastScopes() []registry.Scope
+	// AddScopes adds to the list that Scopes returns.
+	AddScopes(ctx context.Context, scopes []registry.Scope) error
 	// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that
 	// dead letter. It returns the stored digest.
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)

@@ -113,7 +113,10 @@ func (o *Operator) start(ctx context.Context, setup registry.Setup, r StartReque
 		}
 		return started, cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	}
-	err = cmp.Or(o.sendStart(ctx, started, r), noHandler)
+	err = l.recordStartType(ctx)
+	if err == nil {
+		err = cmp.Or(o.sendStart(ctx, started, r), noHandler)
+	}
 	if err != nil {
 		return Started{}, err
 	}

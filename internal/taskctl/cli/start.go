@@ -103,7 +103,7 @@ func (t *target) startTask(ctx context.Context, request operator.StartRequest, w
 	return err
 }
 
-// getCommand returns the command that shows a started task. Its key alone does not find a message type that only starts have used.
+// getCommand returns the command that shows a started task. A task of another message type may have the same key.
 func (t *target) getCommand(s operator.Started, handler string) string {
 	typed := s.MessageType != "" && s.MessageType != handler
 	return commandLine("get", []string{printableOr(s.Key, s.ClaimID)}, t.flags(), when(typed, messageTypeFlag(advice.Args{MessageType: s.MessageType})))
