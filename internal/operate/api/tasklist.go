@@ -47,7 +47,7 @@ func (t Tasks) list(w http.ResponseWriter, r *http.Request) error {
 	}
 	filter.Limit = int(limit)
 	return t.withSource(w, r, func(r *http.Request, source addressedTask) error {
-		page, err := ops.Recent(r.Context(), source.Records, source.ConsumerName(), filter)
+		page, err := ops.Recent(r.Context(), source.Operator, source.ConsumerName(), filter)
 		if errors.Is(err, claim.ErrLabelsNotIndexed) {
 			return problem{NotPossible, err.Error()}
 		} else if err != nil {

@@ -108,6 +108,7 @@ func (Tasks) get(w http.ResponseWriter, r *http.Request, task addressedTask) err
 	if err != nil {
 		return err
 	}
+	task.NoteDeadStarts(r.Context(), &stored)
 	return writeJSON(w, http.StatusOK, ops.ViewOf(stored, task.Family(r.Context(), &stored.Claim)))
 }
 

@@ -164,5 +164,5 @@ func (p *searchPage) suggestLabel(ctx context.Context) {
 }
 
 func (s Source) recent(ctx context.Context, f operator.TaskFilter) (operator.TaskList, error) {
-	return operator.Recent(ctx, s.Records, s.ConsumerName(), f)
+	return operator.Recent(ctx, s.Operator, s.ConsumerName(), f)
 }

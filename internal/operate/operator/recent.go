@@ -40,7 +40,7 @@ type TaskRow struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// Recent returns a page of the consumer's tasks that match, with the most recently updated first. It only reads claims.
+// Recent returns a page of the consumer's tasks that match, with the most recently updated first.
 // Successive pages have each task once. A task that is updated meanwhile moves to the first page.
 func Recent(ctx context.Context, store RecentStore, consumer string, f TaskFilter) (_ TaskList, err error) {
 	f.Limit = max(f.Limit, 1)

@@ -71,6 +71,9 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 		return err
 	}
 	found, err := a.recordsOfKey(ctx, t.db, op, key, messageType, !t.alias)
+	if list && err == nil {
+		a.noteDeadStarts(ctx, found, func(string) claimSource { return t.claimSource() })
+	}
 	untyped := slices.IndexFunc(found, func(f operator.Found) bool { return f.Claim != nil && f.Type == "" && f.Key == key })
 	switch {
 	case err != nil:
@@ -80,7 +83,7 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 			", and check --consumer and --message-type (the message's own type or the result of -type-from, not the worker's -type; omit it to search every type); otherwise the message has not run, or its claim has expired")
 	case len(found) == 0:
 		return command.Failed(fmt.Errorf("%w for consumer %q and key %q", errNoClaim, op.ConsumerName(), key),
-			"check the key and --consumer; if only a start or an earlier release has used the message's type, pass that as --message-type; for a child's name or another consumer's claim id, use taskctl find; otherwise the message has not run, or its claim has expired")
+			"check the key and --consumer; if only an earlier release has used the message's type, pass that as --message-type; for a child's name or another consumer's claim id, use taskctl find; otherwise the message has not run, or its claim has expired")
 	case len(found) == 1 && found[0].Claim != nil:
 		return use(*found[0].Claim)
 	case untyped >= 0: // prefer the claim without a type, because no value of --message-type could select it

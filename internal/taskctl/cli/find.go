@@ -92,6 +92,7 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 	if err != nil {
 		return command.EndpointError(a.Endpoint, err)
 	}
+	a.noteDeadStarts(ctx, found, func(string) claimSource { return t.claimSource() })
 	f := keyMatches{Messages: foundRecords(ctx, t.db, op.Fleet.Now, found), Complete: true}
 	source := t.claimSource()
 	source.operator.Consumer = op.ConsumerName()
@@ -137,6 +138,14 @@ func registeredSources(db *cosmos.Database, fleet registry.Fleet) (sources []cla
 		}
 	}
 	return sources
+}
+
+// sourcesByConsumer returns a function that describes the source which a consumer's workers have registered.
+func sourcesByConsumer(db *cosmos.Database, fleet registry.Fleet) func(consumer string) claimSource {
+	return func(consumer string) claimSource {
+		source := sourceOf(setupsOf(fleet, consumer)[0])
+		return claimSourceOf(db, source, fleet, source.Flags())
+	}
 }
 
 // withNext adds lines to the advice of an error, and keeps its exit code.
@@ -194,10 +203,7 @@ func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []s
 		waiting = a.nextIfWaiting(ctx, key, f, registeredSources(db, fleet)...)
 	}
 	if err := a.printMatches(f); err != nil || len(f.Executions)+len(f.Messages) > 0 {
-		a.printNextOfMatches(ctx, f, func(consumer string) claimSource {
-			source := sourceOf(setupsOf(fleet, consumer)[0])
-			return claimSourceOf(db, source, fleet, source.Flags())
-		})
+		a.printNextOfMatches(ctx, f, sourcesByConsumer(db, fleet))
 		a.printNext(waiting)
 		return err
 	}
@@ -259,6 +265,7 @@ func (a *app) findMessages(ctx context.Context, key string, messageTypes []strin
 	var found []operator.Found
 	if fleet, err = db.Fleet(ctx); err == nil {
 		found, err = a.findWithChildren(ctx, db.Finder(), fleet.Everywhere().Setups(), key, messageTypes)
+		a.noteDeadStarts(ctx, found, sourcesByConsumer(db, fleet))
 	}
 	return db, fleet, foundRecords(ctx, db, fleet.Now, found), command.EndpointError(a.Endpoint, err)
 }
@@ -339,6 +346,8 @@ func (r foundRecord) outcome() []string {
 		facts = append(facts, c.Failure.Reason+detail(c.Failure.Description))
 	case c.Rejected():
 		facts = append(facts, "rejected", c.Failure.Reason+detail(c.Failure.Description))
+	case c.Waiting != nil && c.Waiting.Reason == operator.WaitDeadLettered:
+		facts = append(facts, describeWait(c.Waiting.Reason, c.Waiting.Description))
 	case !r.Overdue.IsZero():
 		facts = append(facts, "overdue since "+formatTime(r.Overdue))
 	case waiting != nil && waiting.Reason == claim.WaitRetrying && c.Unstarted():

@@ -15,7 +15,9 @@ import (
 // listRecent prints the most recently updated tasks of an existing queue.
 func (t *target) listRecent(ctx context.Context, op *operator.Operator, f operator.TaskFilter) error {
 	a := t.app
-	list, err := operator.Recent(ctx, t.db.Finder(), op.ConsumerName(), f)
+	peeker, done := a.peeker(ctx, t.claimSource())
+	defer done()
+	list, err := operator.Recent(ctx, peeker, op.ConsumerName(), f)
 	if err == nil && len(list.Tasks) == 0 && !list.More {
 		err = t.checkConsumer(ctx, op)
 	}

@@ -217,10 +217,7 @@ func (a *app) inspectMessages(ctx context.Context, s claimSource, stored claim.S
 	// The message of a child or a start may have expired or lacked a handler, and its claim does not show that.
 	unstarted := c.Parent != nil && c.Fence == 1 || advice.WasStarted(c) && c.Fence == 0
 	blocking := exclusive.KeepsKey(c) && c.Released && c.NotBefore.Before(s.Now) // its message may be a dead letter
-	_, localStore := process.OnLoopback(a.Endpoint)
-	_, localBus := process.OnLoopback(a.BrokerHost())
-	// Service Bus defaults to the local emulator, which does not have the messages of a remote deployment.
-	if healthy := c.Status != claim.StatusFailed && !overdue && !unstarted && !blocking && !c.NeedsWakeUp() && !c.Discarded(); healthy || op.Source.Entity() == "" || localBus && !localStore {
+	if healthy := c.Status != claim.StatusFailed && !overdue && !unstarted && !blocking && !c.NeedsWakeUp() && !c.Discarded(); healthy || !a.canPeek(op) {
 		return s.namedClaim(stored, advice.Letters{}, name)
 	}
 	bus, err := a.OpenBus(telemetry.Providers{})
@@ -232,6 +229,38 @@ func (a *app) inspectMessages(ctx context.Context, s claimSource, stored claim.S
 	s.Circumstances = op.Circumstances(ctx)
 	letters, err := op.LettersOf(ctx, c)
 	return s.namedClaim(stored, advice.Letters{All: letters, Read: err == nil, Err: err}, name)
+}
+
+// canPeek reports whether the operator's source and its namespace are known. Service Bus defaults to the local emulator,
+// which does not have the messages of a remote deployment.
+func (a *app) canPeek(op *operator.Operator) bool {
+	_, localStore := process.OnLoopback(a.Endpoint)
+	_, localBus := process.OnLoopback(a.BrokerHost())
+	return op.Source.Entity() != "" && (localStore || !localBus)
+}
+
+// peeker returns the source's operator, with a client of Service Bus if it can have one. That connects at its first use.
+func (a *app) peeker(ctx context.Context, s claimSource) (op *operator.Operator, done func()) {
+	op = s.operator
+	bus, err := a.OpenBus(telemetry.Providers{})
+	if err != nil {
+		return op, func() {}
+	}
+	if a.canPeek(op) {
+		op.Bus, op.Timeout, op.Warn = bus, a.StoreLimit, func(text string) { a.warn(text) }
+	}
+	return op, func() { command.CloseBus(ctx, bus) }
+}
+
+// noteDeadStarts applies Operator.NoteDeadStarts to the queued claims that a search has found.
+func (a *app) noteDeadStarts(ctx context.Context, found []operator.Found, sourceOf func(consumer string) claimSource) {
+	for _, f := range found {
+		if f.Claim != nil && advice.WasStarted(&f.Claim.Claim) && f.Claim.Claim.Phase() == claim.PhaseQueued {
+			op, done := a.peeker(ctx, sourceOf(f.Claim.Claim.Origin.Consumer))
+			op.NoteDeadStarts(ctx, f.Claim)
+			done()
+		}
+	}
 }
 
 // printableOr returns name, or id if name is empty or has characters that cannot be copied from a terminal.

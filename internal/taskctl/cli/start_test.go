@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/handler"
@@ -163,7 +166,7 @@ func TestStart_TakesTheProducersMessageTypeUnderType(t *testing.T) {
 		s.expect(`start 1 ship {"id":"1"} --message-type= --wait`, command.ExitOK, "status & COMPLETED")
 		s.produce("", `{"id":"1"}`)
 		s.expect(`start 2 ship {"id":"2"} --message-type=Placed`, command.ExitOK, "taskctl get 2 --queue orders --message-type Placed")
-		s.expect("get 2", command.ExitFailed, "start & --message-type") // no worker has recorded that type
+		s.expect("get 2", command.ExitOK, "key & 2")
 		s.expect("get 2 --message-type=Placed", command.ExitOK, "key & 2")
 		s.produce("Placed", `{"id":"2"}`)
 		s.expectCalls(2)
@@ -185,6 +188,61 @@ func TestStart_WarnsOfAKeyWithoutASource(t *testing.T) {
 		s.startWorker(messageTypings["cloudevents"])
 		s.expect("start 1 ship -o json", command.ExitOK, `warning: & source | "warning" & source`)
 		s.expectCalls(1)
+	})
+}
+
+func TestStart_IsFoundUnderATypeThatOnlyStartsHaveUsed(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startWorker(func(c *workersvc.Config) { c.Type = "ship" })
+		s.produce("", `{"id":"1"}`)
+		s.expect("start 2 ship --message-type=ByPhone --wait", command.ExitOK, "status & COMPLETED")
+		s.expect("find 2", command.ExitOK, "ByPhone & COMPLETED")
+		s.expectIn(s.Context(), "find 2", command.ExitOK, "ByPhone & COMPLETED")
+		s.expect("erase 2 --reason=r", command.ExitOK, decoder.ClaimID("orders", "ByPhone", "2"))
+		// Workers have still recorded only messages without a type, so none is required.
+		s.expect("cancel 3 --early --reason=r", command.ExitOK, decoder.ClaimID("orders", "", "3"))
+	})
+}
+
+func TestStart_IsFoundAfterItsHandlerWasRemoved(t *testing.T) {
+	inShop(t, func(s *shop) {
+		stop := s.startWorker()
+		s.expect("start 1 ship --wait", command.ExitOK, "status & COMPLETED")
+		stop()
+		claims, err := s.CosmosSDK("test").NewContainer("oneeffect", "claims")
+		s.Must(err)
+		_, err = claims.DeleteItem(s.Context(), azcosmos.NewPartitionKeyString("~workers"), "~workers", nil) // as when the registrations expire
+		s.Must(err)
+		s.startWorker(func(c *workersvc.Config) { c.Handlers = c.Handlers[1:] })
+		s.expect("find 1", command.ExitOK, "ship & COMPLETED")
+		s.expect("erase 1 --reason=r", command.ExitOK, decoder.ClaimID("orders", "ship", "1"))
+	})
+}
+
+func TestStart_ShowsThatItsMessageIsADeadLetter(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startWorker()()
+		s.expect("start 1 ship", command.ExitOK, "started")
+		s.expect("start 2 ship", command.ExitOK, "started")
+		receiver, err := s.ServiceBusSDK("tool").NewReceiverForQueue("orders", nil)
+		s.Must(err)
+		messages, err := receiver.ReceiveMessages(s.Context(), 1, nil)
+		s.Must(err)
+		s.Must(receiver.DeadLetterMessage(s.Context(), messages[0], &azservicebus.DeadLetterOptions{Reason: new("Purged")}))
+		s.Must(receiver.Close(s.Context()))
+		time.Sleep(time.Minute)
+
+		s.expect("get 1", command.ExitOK, "waiting & dead-lettered & Purged | dead-letters replay")
+		s.expect("get 1 -o json", command.ExitOK, `"reason": "dead-lettered"`)
+		s.expect("find 1", command.ExitOK, "RUNNING & dead-lettered & Purged")
+		s.expectIn(s.Context(), "find 1", command.ExitOK, "RUNNING & dead-lettered & Purged")
+		s.expect("list --status=all", command.ExitOK, "1 & dead-lettered | 2 & queued")
+		s.expect("get 2", command.ExitOK, "waiting & queued")
+
+		s.expect("dead-letters replay 1 --reason=r", command.ExitOK, "")
+		s.expect("get 1", command.ExitOK, "waiting & queued")
+		s.startWorker()
+		s.expectCalls(2)
 	})
 }
 
