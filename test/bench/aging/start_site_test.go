@@ -27,14 +27,18 @@ func withStartSite(t *testing.T, work func(*startSite)) {
 }
 
 // newWorker returns a Worker without handlers. Its TypeFrom is that of a new project.
-func (s *startSite) newWorker(id string) *oneeffect.Worker {
+func (s *startSite) newWorker(id string, changes ...func(*oneeffect.Config)) *oneeffect.Worker {
 	var at process.Settings
 	deps := services.Connect(s.Fixture, &at, id)
-	return oneeffect.NewWorker(oneeffect.Config{
+	cfg := oneeffect.Config{
 		ID: id, Queue: backlogQueue, Format: oneeffect.FormatJSON, Key: ".messageId", TypeFrom: "none", Type: "job", Concurrency: 40, Logger: deps.Log,
 		ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey, CosmosTransport: deps.CosmosTransport,
 		ServiceBusDialer: deps.Dial,
-	})
+	}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	return oneeffect.NewWorker(cfg)
 }
 
 // runWorker starts a worker whose handler "job" calls work.
@@ -50,8 +54,8 @@ func (s *startSite) runWorker(id string, work func(due time.Time), opts ...oneef
 }
 
 // connect returns the Worker of an API server.
-func (s *startSite) connect(id string) *oneeffect.Worker {
-	w := s.newWorker(id)
+func (s *startSite) connect(id string, changes ...func(*oneeffect.Config)) *oneeffect.Worker {
+	w := s.newWorker(id, changes...)
 	disconnect, err := w.Connect()
 	s.Must(err)
 	s.OnClose(func() { s.Must(disconnect(context.WithoutCancel(s.Context()))) })

@@ -1,6 +1,7 @@
 package aging
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +16,9 @@ import (
 )
 
 func TestStart(t *testing.T) {
-	run(t, "start.json", fixedPart("cost", measureStartCost), fixedPart("wait", measureWait), fixedPart("due", measureOccurrences), fixedPart("idle", measureIdleSchedule))
+	run(t, "start.json", fixedPart("cost", measureStartCost), fixedPart("handlers", measureManyHandlers),
+		fixedPart("wait", measureWait), fixedPart("both", measureStartAndWait), fixedPart("waiting", measureWaitCost),
+		fixedPart("due", measureOccurrences), fixedPart("idle", measureIdleSchedule))
 }
 
 // measureStartCost compares each Start with a Get of the same new key. The medians omit a worker's background requests.
@@ -50,6 +53,47 @@ func measureStartCost(t *testing.T, table *measure.Table) {
 	})
 }
 
+// measureManyHandlers starts each of 30 handlers under its own message type, and then measures further starts. A round
+// is a time at which reads complete: concurrent reads have the same latency.
+func measureManyHandlers(t *testing.T, table *measure.Table) {
+	const handlers = 30
+	routed := func(c *oneeffect.Config) { c.Type, c.TypeFrom = "", "" }
+	withStartSite(t, func(s *startSite) {
+		worker := s.newWorker("worker", routed)
+		for i := range handlers {
+			oneeffect.Handle(worker, fmt.Sprint("job-", i), oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[int]) (int, error) { return 0, nil })
+		}
+		s.Go(worker.Run)
+		s.pass(5 * time.Second)
+		start := func(w *oneeffect.Worker, handler int, key string) {
+			_, err := w.Start(s.Context(), oneeffect.Start{Type: fmt.Sprint("job-", handler), Key: key, Payload: 0})
+			s.Must(err)
+		}
+		for i := range handlers {
+			start(worker, i, "first")
+		}
+		callers := map[string]*oneeffect.Worker{"worker": worker, "server": s.connect("server", routed)}
+		for _, id := range []string{"worker", "server"} {
+			for i := range handlers {
+				s.pass(time.Second)
+				var sent bool // the later requests are the claim's creation, and those of the task
+				rounds := map[time.Time]bool{}
+				cost := s.meter(func(e control.Event) bool {
+					sent = sent || e.Kind == "enqueued"
+					read := e.Client == id && e.Kind == "request" && !sent
+					if read {
+						rounds[e.At] = true
+					}
+					return read
+				}, func() { start(callers[id], i, id) })
+				name := fmt.Sprintf("Start on a %s, with %d handlers: ", id, handlers)
+				table.Row(name+"reads", "per call", measure.Goal{}, "").Add(cost.reads)
+				table.Row(name+"rounds of reads", "per call", measure.Goal{}, "").Add(float64(len(rounds)))
+			}
+		}
+	})
+}
+
 // measureWait calls Wait at each millisecond of the task's call, so that some poll just misses its end.
 func measureWait(t *testing.T, table *measure.Table) {
 	var ended atomic.Pointer[time.Time]
@@ -71,6 +115,48 @@ func measureWait(t *testing.T, table *measure.Table) {
 		}
 		table.Row("Wait on a "+id+": longest time after the handler", "ms", measure.AtMost(100), "").Add(longest.Seconds() * 1000)
 	})
+}
+
+// measureStartAndWait varies the call around its usual length, so that the result does not depend on where one poll falls.
+func measureStartAndWait(t *testing.T, table *measure.Table) {
+	const spread = 10 * time.Millisecond
+	var call atomic.Int64
+	withCallers(t, func(time.Time) { time.Sleep(time.Duration(call.Load())) }, func(s *startSite, id string, w *oneeffect.Worker) {
+		for d := usualCall - spread; d <= usualCall+spread; d += time.Millisecond {
+			call.Store(int64(d))
+			began := time.Now()
+			info, err := w.Wait(s.Context(), s.startJob(w, d.String()))
+			if err != nil || info.Status != oneeffect.StatusCompleted {
+				s.t.Fatalf("Wait returned %+v, %v", info, err)
+			}
+			table.Row("Start and Wait on a "+id, "ms", measure.AtMost(100), "").Add(time.Since(began).Seconds() * 1000)
+			s.pass(time.Second)
+		}
+	})
+}
+
+// measureWaitCost waits for a task that outlasts the wait. The worker is another process, so every request is the server's.
+func measureWaitCost(t *testing.T, table *measure.Table) {
+	for _, wait := range []struct {
+		length time.Duration
+		units  float64
+	}{{5 * time.Second, 30}, {time.Minute, 80}} {
+		withStartSite(t, func(s *startSite) {
+			s.runWorker("worker", func(time.Time) { time.Sleep(wait.length + time.Second) }, oneeffect.WithTimeout(70*time.Second))
+			s.pass(5 * time.Second)
+			w := s.connect("server")
+			ref := s.startJob(w, "1")
+			ctx, cancel := context.WithTimeout(s.Context(), wait.length)
+			defer cancel()
+			cost := s.meter(func(e control.Event) bool { return e.Client == "server" }, func() {
+				if info, err := w.Wait(ctx, ref); !errors.Is(err, context.DeadlineExceeded) || info.Status != oneeffect.StatusRunning {
+					s.t.Fatalf("Wait returned %+v, %v", info, err)
+				}
+			})
+			table.Row(fmt.Sprintf("Wait for %v on a server", wait.length), "request units", measure.AtMost(wait.units), "").Add(cost.units)
+			s.untilEffects(1)
+		})
+	}
 }
 
 // measureOccurrences times each call by the clock of Cosmos DB. Its responses have only whole seconds, so the fraction
