@@ -99,12 +99,12 @@ var childMutants = []mutant{
 	},
 	{
 		"W12", "a child checks only its parent", "core/worker/ancestors.go",
-		`parent, readAt = r.claim.Parent,`, `parent, readAt = nil,`,
+		`parent = r.claim.Parent`, `parent = nil`,
 		"../test/library.TestChildren_DoNotStartBelowAStoppedTask",
 	},
 	{
 		"W12", "a failed read of an ancestor lets a child start", "core/worker/ancestors.go",
-		`case err != nil:`, `case err != nil: return ""; case false:`,
+		`case err != nil:`, `case false:`,
 		"../test/library.TestChildren_NeedARecentReadOfTheirParent",
 	},
 }

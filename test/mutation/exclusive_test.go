@@ -141,7 +141,7 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"X8", "a child takes a key below an ancestor's", "core/exclusive/turn.go",
-		`if above != "" {`, `if false {`,
+		`if above != nil {`, `if false {`,
 		"../test/library.TestExclusive_RejectsAChildBelowAKey",
 	},
 }

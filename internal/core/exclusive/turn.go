@@ -32,8 +32,8 @@ type Turn struct {
 type Attempt interface {
 	// PreviewClaim returns the task's claim, or nil, without acquiring it. The result may be outdated.
 	PreviewClaim(ctx context.Context) (*claim.Claim, error)
-	// FindAncestor returns the id of the nearest task above this one whose claim matches, or "", as of readAt.
-	FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (id string, readAt time.Time, err error)
+	// FindAncestor returns the nearest claim above this task's that matches, or nil, as of readAt.
+	FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (_ *claim.Claim, readAt time.Time, err error)
 	// TooLate returns a reason if the message has expired and its task must not start, and otherwise "".
 	TooLate() string
 	// PausedDeadlines includes an operator's last pause or resume of the task's type.
@@ -111,8 +111,8 @@ func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
 	if err != nil {
 		return t.Attempt.AwaitStore(err)
 	}
-	if above != "" {
-		return rejectChild(c, above)
+	if above != nil {
+		return rejectChild(c, above.ID)
 	}
 	now := t.Delivery.BrokerNow()
 	item, err := t.Keys.Take(ctx, &c, now)

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,26 +34,27 @@ func (a *attempt) checkAncestors(ctx context.Context) string {
 		switch {
 		case err != nil:
 			return "could not check whether a task above this child is cancelled: " + err.Error()
-		case stopped != "":
-			return fmt.Sprintf("task %s above this child is cancelled: if that cancel was interrupted, repeat it", stopped)
+		case stopped != nil:
+			return fmt.Sprintf("task %s above this child is cancelled: if that cancel was interrupted, repeat it", stopped.ID)
 		}
 		a.ancestorsReadAt = readAt
 	}
 	return ""
 }
 
-// FindAncestor returns the id of the nearest task above this one whose claim matches, or "". readAt is when the oldest of
-// its reads was sent. A missing claim ends the search.
-func (a *attempt) FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (id string, readAt time.Time, err error) {
+// FindAncestor returns the nearest claim above this task's that matches, or nil. readAt is when the oldest of its reads
+// was sent. A missing claim ends the search.
+func (a *attempt) FindAncestor(ctx context.Context, matches func(*claim.Claim) bool) (_ *claim.Claim, readAt time.Time, err error) {
 	readAt = time.Now()
 	for level, parent := 0, a.lease.Claim().Parent; parent != nil && level < handler.MaxChildLevels; level++ {
 		r := a.ancestors.read(ctx, a.Claims, parent.ID)
-		if r.err != nil || matches(r.claim) {
-			return parent.ID, readAt, r.err
+		readAt = slices.MinFunc([]time.Time{readAt, r.sentAt}, time.Time.Compare)
+		if r.claim == nil || matches(r.claim) {
+			return r.claim, readAt, r.err
 		}
-		parent, readAt = r.claim.Parent, slices.MinFunc([]time.Time{readAt, r.sentAt}, time.Time.Compare)
+		parent = r.claim.Parent
 	}
-	return "", readAt, nil
+	return nil, readAt, nil
 }
 
 // ancestorReads has the running and recent reads of a process. The zero value is ready for use.
@@ -68,7 +68,7 @@ type ancestorRead struct {
 	sentAt time.Time
 	done   chan struct{} // closed once the fields below are set
 
-	claim *claim.Claim // zero if it does not exist
+	claim *claim.Claim // nil after an error, or if it does not exist
 	err   error
 }
 
@@ -86,8 +86,7 @@ func (r *ancestorRead) outdated() bool {
 func (s *ancestorReads) read(ctx context.Context, claims *claim.Manager, id string) *ancestorRead {
 	r, isNew := s.join(id)
 	if isNew {
-		c, err := claims.ReadPrimary(context.WithoutCancel(ctx), id)
-		r.claim, r.err = cmp.Or(c, &claim.Claim{}), err
+		r.claim, r.err = claims.ReadPrimary(context.WithoutCancel(ctx), id)
 		close(r.done)
 	}
 	<-r.done

@@ -18,7 +18,7 @@ func TestAncestorReads_AreSharedBrieflyAndUseThePrimary(t *testing.T) {
 		if first := read("82f3"); first.err != nil || first.claim.Stopped() || read("82f3") != first {
 			t.Errorf("got %+v, want one shared read of a running task", first)
 		}
-		if r := read("missing"); r.err != nil || r.claim.Stopped() {
+		if r := read("missing"); r.err != nil || r.claim != nil {
 			t.Errorf("got %+v for a missing claim", r)
 		}
 		b.fixture.Must(b.another("operator").Claims.RequestStop(t.Context(), "82f3", claim.Cancellation{}))
