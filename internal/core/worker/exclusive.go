@@ -36,6 +36,9 @@ func (g exclusion) leave(ctx context.Context, state claim.State, err error) clai
 	return state
 }
 
+// waitingForHolder is waitingFor for a task that waits for its key.
+func waitingForHolder(id string) string { return "task " + id + " to free their exclusive key" }
+
 // warn logs an error of Turn.Await or Turn.Leave, neither of which changes the delivery's course.
 func (g exclusion) warn(ctx context.Context, c *claim.Claim, err error) {
 	if err != nil && c.Excluded() {

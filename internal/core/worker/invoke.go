@@ -189,13 +189,12 @@ func (a *attempt) abandon(ctx context.Context, step string) journal.Observation 
 func (a *attempt) recovered(ctx context.Context, who string, f handler.Func, c handler.Call) (o journal.Observation) {
 	defer func() {
 		p := recover()
-		if p == nil {
-			return
+		if p != nil {
+			what := workflow.PanicText(p)
+			observe.Count(ctx, a.Counters.panics, attrType.String(c.Type))
+			a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("in", who), slog.String("panic", what), slog.String("stack", string(debug.Stack())))
+			o = unknown(handler.Counted, who+" panicked: "+what)
 		}
-		what := workflow.PanicText(p)
-		observe.Count(ctx, a.Counters.panics, attrType.String(c.Type))
-		a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("in", who), slog.String("panic", what), slog.String("stack", string(debug.Stack())))
-		o = unknown(handler.Counted, who+" panicked: "+what)
 	}()
 	return journal.Observation{Outcome: f(ctx, c)}
 }

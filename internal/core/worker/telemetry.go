@@ -232,8 +232,8 @@ func waitingFor(c *claim.Claim) string {
 		return fmt.Sprintf("signal %s, until its timeout at %s", c.Workflow.Wait.Quoted(), c.Workflow.Wait.Until.UTC().Format(time.RFC3339))
 	case w.Reason == claim.WaitSleeping && timer:
 		return fmt.Sprintf("the end of sleep %q at %s", c.Workflow.Wait.Name, c.Workflow.Wait.Until.UTC().Format(time.RFC3339))
-	case w.Reason == claim.WaitExclusive:
-		return fmt.Sprintf("task %s to free their exclusive key", c.Exclusion.Wait.Holder)
+	case c.Excluded():
+		return waitingForHolder(c.Exclusion.Wait.Holder)
 	}
 	return cmp.Or(plainWaits[w.Reason], "the next attempt")
 }
