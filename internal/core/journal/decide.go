@@ -36,8 +36,8 @@ type Conditions struct {
 
 	LastStep     bool // the step's result is also the result of the task
 	Retry        handler.RetryPolicy
-	Key          KeyWindow
-	LastCallLead time.Duration // the last retry is due this long before Key.Usable() has elapsed
+	KeyWindow    KeyWindow
+	LastCallLead time.Duration // the last retry is due this long before KeyWindow.Usable() has elapsed
 
 	LostLeases int     // earlier attempts that ended without a write; they lengthen the backoff
 	Stopping   bool    // the worker is shutting down
@@ -157,7 +157,7 @@ func (j *Journal) review(step handler.Step, o Observation, retry handler.RetryPo
 // forCall returns the limits that apply to this call of the step.
 func (c Conditions) forCall(step handler.Step, o Observation) Conditions {
 	if step.AtLeastOnce {
-		c.Key = KeyWindow{} // it belongs to the handler's other steps
+		c.KeyWindow = KeyWindow{} // it belongs to the handler's other steps
 	}
 	if o.Prevented && o.Retry == handler.Counted {
 		c.Retry = c.Retry.ForMiddleware()
@@ -223,7 +223,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 		return message.DownstreamRejected
 	// Check the key window before the deadline. KeyWindowPassed must win, because it makes the operator confirm
 	// before a replay that nothing was applied.
-	case !polling && step.HasKey() && c.Key.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.Key.Usable() <= 0):
+	case !polling && step.HasKey() && c.KeyWindow.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.KeyWindow.Usable() <= 0):
 		return message.KeyWindowPassed
 	case o.Retry == handler.Free && c.Now.Add(j.requestedWait(o, c)).After(c.Deadline):
 		return message.DeadlinePassed
@@ -297,9 +297,9 @@ func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	if o.Cause == handler.NotSent && o.After == 0 && c.Stopping {
 		wait = 0 // the worker is only shutting down, so no backoff is needed
 	}
-	if c.Key.Length > 0 && j.effectAfter(o.Kind) == EffectUnknown {
+	if c.KeyWindow.Length > 0 && j.effectAfter(o.Kind) == EffectUnknown {
 		// Make a last call while the key is valid, even if Retry-After asks for longer.
-		last := j.Pending.FirstCallAt.Add(c.Key.Usable() - c.LastCallLead).Sub(c.Now)
+		last := j.Pending.FirstCallAt.Add(c.KeyWindow.Usable() - c.LastCallLead).Sub(c.Now)
 		if last >= time.Second {
 			wait = min(wait, last)
 		}

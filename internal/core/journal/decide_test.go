@@ -63,8 +63,8 @@ func decide(kind handler.Kind, retry handler.Retry, changes ...func(*situation))
 		seen:    Observation{Outcome: handler.Outcome{Kind: kind, Retry: retry}},
 		Conditions: Conditions{
 			Now: now, Deadline: now.Add(24 * time.Hour), NotAfter: now.Add(21 * 24 * time.Hour), Random: 0.5,
-			Retry: handler.RetryPolicy{Attempts: 3, BackoffMin: 2 * time.Second, BackoffMax: time.Minute},
-			Key:   KeyWindow{Length: 24 * time.Hour, Margin: 15 * time.Minute},
+			Retry:     handler.RetryPolicy{Attempts: 3, BackoffMin: 2 * time.Second, BackoffMax: time.Minute},
+			KeyWindow: KeyWindow{Length: 24 * time.Hour, Margin: 15 * time.Minute},
 		},
 	}
 	for _, change := range changes {
@@ -80,7 +80,7 @@ func afterTimeout(s *situation) { s.Pending.Unrecorded = 2 }
 func secondStep(s *situation)   { s.Finish("reserve", message.StepResult{}) }
 func lastAttempt(s *situation)  { s.Pending.Failures = 2 }
 func overdue(s *situation)      { s.Deadline = s.Now.Add(-time.Second) }
-func keyExpiring(s *situation)  { s.Pending.FirstCallAt = s.Now.Add(-s.Conditions.Key.Usable()) }
+func keyExpiring(s *situation)  { s.Pending.FirstCallAt = s.Now.Add(-s.Conditions.KeyWindow.Usable()) }
 func excused(s *situation)      { s.seen.Excused = true }
 func stuck(s *situation)        { s.seen.StillRunning = true }
 func lookupFailed(s *situation) { s.seen.RetryLookup = true }
