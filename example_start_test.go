@@ -18,7 +18,7 @@ func syncAccount(tasks *oneeffect.Worker) http.HandlerFunc {
 			Type: "seats.sync", Key: r.Header.Get("Idempotency-Key"), Payload: accountChanged{Account: r.FormValue("account")},
 		})
 		if errors.Is(err, oneeffect.ErrStartRejected) {
-			http.Error(w, "send a new Idempotency-Key with each change", http.StatusUnprocessableEntity)
+			http.Error(w, "the Idempotency-Key is invalid or in use: check the account before you send the change under another", http.StatusUnprocessableEntity)
 			return
 		}
 		if err != nil {
