@@ -203,7 +203,9 @@ func TestSchedule_GivesUpOnWorkThatNeverDrains(t *testing.T) {
 	register := func(w *oneeffect.Worker) { j.register(w); sleeps(100 * day)(w) }
 	Run(t, Options{Register: register, Config: onQueue, Schedules: true, Downstream: &FakeAPI{}}, func(t *testing.T, s *System) {
 		s.Send(Message{Subject: "t", Body: `"a"`})
-		if s.await(s.drained) || !s.endless || len(j.runs.all()) != maxRounds {
+		drained := s.await(s.drained)
+		s.pause(time.Second) // the last task has been started, but may not have run yet
+		if drained || !s.endless || len(j.runs.all()) != maxRounds {
 			t.Errorf("endless = %t after %d runs", s.endless, len(j.runs.all()))
 		}
 	})
