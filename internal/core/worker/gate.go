@@ -11,8 +11,7 @@ import (
 	"oneeffect/internal/core/journal"
 )
 
-// A gate decides whether a delivery may run now, and frees what it has taken for it afterwards. The claim alone
-// prevents a second effect, so Worker.Handle is correct without any gate.
+// A gate decides whether a delivery may run now, and frees what it has taken for it afterwards.
 //
 // To add one, declare a type that embeds *attempt, list it in attempt.gates, and put its fields into gateState.
 type gate interface {
