@@ -80,7 +80,7 @@ func afterTimeout(s *situation) { s.Pending.Unrecorded = 2 }
 func secondStep(s *situation)   { s.Finish("reserve", message.StepResult{}) }
 func lastAttempt(s *situation)  { s.Pending.Failures = 2 }
 func overdue(s *situation)      { s.Deadline = s.Now.Add(-time.Second) }
-func keyExpiring(s *situation)  { s.Pending.FirstCallAt = s.Now.Add(-s.Conditions.KeyWindow.Usable()) }
+func keyExpiring(s *situation)  { s.Pending.FirstCallAt = s.Now.Add(-s.KeyWindow.Usable()) }
 func excused(s *situation)      { s.seen.Excused = true }
 func stuck(s *situation)        { s.seen.StillRunning = true }
 func lookupFailed(s *situation) { s.seen.RetryLookup = true }
