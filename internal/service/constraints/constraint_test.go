@@ -118,7 +118,10 @@ var violators = map[string][]func(*Settings){
 	},
 	"H24": {func(s *Settings) { s.Worker.Cooldown.Value = 5 * time.Minute }},
 	"H25": {func(s *Settings) { s.Handlers[0].BackoffMax.Value = 999 * time.Millisecond }},
-	"H26": {func(s *Settings) { s.Handlers[0].Attempts.Value = 18 }},
+	"H26": {
+		func(s *Settings) { s.Handlers[0].Attempts.Value = 271 },
+		func(s *Settings) { s.Handlers[0].Attempts.Value, s.Handlers[0].KeyWindow.Value = 18, time.Hour },
+	},
 	"H27": {
 		func(s *Settings) { s.ExecutionID.Value, s.MessageIDSuffix.Value = 97, 27 },
 		func(s *Settings) { s.MessageIDSuffix.Value = 33 },
@@ -248,6 +251,7 @@ func TestCheck_MatchesOracleOnRandomSettings(t *testing.T) {
 	seen := map[string]int{}
 	for range 300 {
 		s := Defaults()
+		s.Handlers[0].KeyWindow.Value = time.Hour // the tries always fit in a day (H26)
 		eachSetting(&s, func(_ string, v reflect.Value) {
 			switch value := v.FieldByName("Value"); {
 			case random.IntN(6) > 0:

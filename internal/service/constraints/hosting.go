@@ -54,11 +54,11 @@ func hostingConstraints() []Constraint {
 				}
 			}
 		}},
-		{"H26", "All tries fit in the longest automatic retry period.", func(c *check, t terms) {
+		{"H26", "All tries fit in the key window, or in the longest automatic retry period.", func(c *check, t terms) {
 			c.advise()
 			for _, h := range t.handlers {
 				if h.idempotent {
-					c.atMost(h.call.plus(h.backoff).times(h.tries), h.retryPeriod.adjustedBy(t.attempts), "the key window can expire before the last attempt")
+					c.atMost(h.call.plus(h.backoff).times(h.tries), longer(h.window, h.retryPeriod.adjustedBy(t.attempts)), "the key window can expire before the last attempt")
 				}
 			}
 		}},

@@ -125,7 +125,6 @@ func TestConfig_WarnsAboutWastefulTiming(t *testing.T) {
 		"-publish-timeout=141s": "half of -lock 5m",
 		"-max-attempts=9":       "H10: -max-attempts 9",
 		"-grace=40s":            "H23: t request.timeout 20s",
-		"-max-attempts=1":       "H26: t retry.attempts 8",
 	} {
 		if _, log, err := configure(t, withHandler(ordinary), arg); err != nil || !strings.Contains(log, want) {
 			t.Errorf("%s: error %v, log:\n%swant a warning with %q", arg, err, log, want)
