@@ -22,7 +22,7 @@
   auth: none                            # or env:NAME, file:PATH, entra:SCOPE, basic, oauth2
   result: /id                           # the result's reference, if there is no Location header
   retry:
-    attempts: 8                         # calls with an unknown outcome before the task fails
+    attempts: 50                        # calls with an unknown outcome before the task fails: over 3 hours
     backoff: 2s..5m
 
 # A print shop that ignores keys. The call is never repeated: its first failure

@@ -2,7 +2,7 @@ package client
 
 import "oneeffect/internal/core/wire"
 
-// Workflow is the recorded progress of a workflow, or of a YAML handler that uses "when" or "compensate".
+// Workflow is the recorded progress of a workflow, or of a YAML handler that uses "when", "compensate" or "readOnly".
 type Workflow = wire.Workflow
 
 // WorkflowEntry records a finished step, a finished wait, or a call of Patched.

@@ -151,7 +151,7 @@ func (d *downstream) transport(worker string) http.RoundTripper {
 		if d.next == nil {
 			return nil, errors.New("oneeffecttest: the test has no Downstream")
 		}
-		if d.embedded && by != nil && by.repeatable() && (by.workflow && by.inGo || d.crashTest) && (isRead(r.Method) || call.requestsToken()) {
+		if d.embedded && by != nil && by.repeatable() && (by.workflow && by.inGo || by.step.ReadOnly || d.crashTest) && (isRead(r.Method) || call.requestsToken()) {
 			r.Header.Set(readHeader, "true")
 		}
 		replies := make(chan reply, 1)

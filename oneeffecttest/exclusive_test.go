@@ -84,6 +84,26 @@ func TestExclusive_DrainSkipsTheWaitForABlockedKey(t *testing.T) {
 	})
 }
 
+func TestExclusive_RejectionAfterAYAMLReadFreesTheKey(t *testing.T) {
+	t.Parallel()
+	api, yaml := &FakeAPI{Rejects: func(_, body string) bool { return body == `"0"` }}, onQueue
+	yaml.HandlersYAML = []byte(`
+- type: yaml
+  limits: {exclusive: '"account"'}
+  steps:
+    - {name: read, readOnly: true, request: {method: GET, url: 'https://api.example/y', json: empty}}
+    - {name: write, request: {url: 'https://api.example/y'}, idempotency: {honoured: true}}`)
+	Run(t, Options{Register: exclusiveHandlers(0), Config: yaml, Downstream: api}, func(t *testing.T, s *System) {
+		m := messagesOf("yaml yaml")
+		s.Send(m[0])
+		s.Drain()
+		s.Send(m[1])
+		if first, second := s.Wait("0"), s.Wait("1"); first.Effect != "none" || second.Status != Completed || api.Effects() != 1 {
+			t.Errorf("got %+v and %+v, with %d effects", first, second, api.Effects())
+		}
+	})
+}
+
 func exclusiveScenario(types string) crashTest {
 	return scenarioOf(exclusiveHandlers(time.Hour), func(s *Scenario, _ *FakeAPI) { s.Type, s.Config, s.Messages = "", onQueue, messagesOf(types) })
 }

@@ -17,7 +17,7 @@ import (
 // A PUT or DELETE without a key is deduplicated by its URL and body. A GET, HEAD or OAuth token
 // request without a key creates nothing if all of these are true:
 //   - It comes from a read-only step, an idempotent step or a lookup.
-//   - It is sent in a crash test or by a workflow written in Go.
+//   - It is sent in a crash test, by a read-only step or by a workflow written in Go.
 //   - The FakeAPI is part of the test's Downstream.
 //
 // A test that passes against FakeAPI does not show that the real API honours keys.

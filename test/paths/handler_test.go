@@ -24,6 +24,7 @@ type handler struct {
 type step struct {
 	name       string
 	idempotent bool
+	readOnly   bool   // a Go handler that has such a step becomes a workflow
 	version    string // simulates a changed step; it is added to the URL's query, and in Go also passed to WithVersion
 	timeout    time.Duration
 	after      string // the name of an earlier step; this step's request includes the id that it returned
@@ -107,7 +108,8 @@ func (s step) yaml() []string {
 	lines.add(s.after != "", "  json: '{order: .payload.order, after: .steps.%s.value.id}'", s.after)
 	lines.add(s.request != "", "  %s", s.request)
 	lines.add(s.idempotent, "idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", keyWindow)
-	lines.add(!s.idempotent, "idempotency: { honoured: false }")
+	lines.add(!s.idempotent && !s.readOnly, "idempotency: { honoured: false }")
+	lines.add(s.readOnly, "readOnly: true")
 	lines.add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
 	lines.add(s.health, "health: %s/health", base)
 	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.status == 422 or .body.state == "failed"' }`)
@@ -138,7 +140,7 @@ func (h handler) register(w *oneeffect.Worker, taskType string) {
 	if h.perMinute > 0 {
 		opts = append(opts, oneeffect.WithRate(h.perMinute, time.Minute))
 	}
-	if slices.ContainsFunc(h.steps, func(s step) bool { return s.undo != nil }) {
+	if slices.ContainsFunc(h.steps, func(s step) bool { return s.undo != nil || s.readOnly }) {
 		h.workflow = h.asWorkflow(w)
 	}
 	if h.workflow != nil {
@@ -195,6 +197,9 @@ func (s step) undoOptions() []oneeffect.Option {
 }
 
 func (s step) idempotency() oneeffect.Idempotency {
+	if s.readOnly {
+		return oneeffect.ReadOnly()
+	}
 	if s.idempotent {
 		return oneeffect.Idempotent(keyWindow)
 	}

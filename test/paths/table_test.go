@@ -120,6 +120,7 @@ var table = map[string][]scenario{
 	"lookup":   lookupScenarios,
 
 	"when":       whenScenarios,
+	"read":       readScenarios,
 	"compensate": compensateScenarios,
 	"workflow":   operatedWorkflowScenarios,
 }

@@ -83,6 +83,7 @@ func (h *caller) step() handler.Step {
 	d := &h.declared
 	s := handler.Step{
 		Name: d.Step, Idempotent: d.repeatable(), AtLeastOnce: d.AtLeastOnce, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Digest: d.digest,
+		ReadOnly:       d.ReadOnly,
 		HonoursContext: true, // requests stop when their context is cancelled
 		Call:           h.wrap(h.call), Probe: h.probe,
 		Route: h.route, Unread: !h.valueRead,

@@ -3,7 +3,7 @@
 //	handlers.yaml ──parse──▶ Declared ──Load──▶ handler.Handler
 //	handler.Call  ──templates──▶ request ──▶ response ──rules──▶ handler.Outcome
 //
-// A handler whose steps use the field "when" or "compensate" becomes a handler.Workflow.
+// A handler whose steps use the field "when", "compensate" or "readOnly" becomes a handler.Workflow.
 //
 // # Secrets
 //

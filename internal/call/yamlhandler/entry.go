@@ -56,6 +56,8 @@ type callEntry struct {
 	Poll        *pollEntry       `yaml:"poll"`
 	Lookup      *lookupEntry     `yaml:"lookup"`
 	Health      scalar           `yaml:"health"`
+
+	readOnly bool // copied from stepEntry, because only a step has that field
 }
 
 type requestEntry struct {
@@ -103,6 +105,9 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	}
 	d.Tenants = p.tenants(item, e.Limits.Tenant, e.Limits.TenantConcurrency)
 	d.Exclusive = p.exclusive(item, e.Limits.Exclusive)
+	if d.Exclusive != nil {
+		p.warnOfBlockedKeys(item, d)
+	}
 	d.Labels = p.labels(item, e.Labels)
 	d.Schedule = p.schedule(item, e.Schedule)
 	d.Limits.FleetRate = message.Rate(e.Limits.FleetRate)
@@ -154,6 +159,7 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 		poll:    p.poll(item, e.Poll),
 		lookup:  p.lookup(item, e.Lookup),
 	}
+	d.ReadOnly = e.readOnly
 	p.checkMethod(at(item, "request", "method"), d.Method)
 	address := p.url(at(item, "request", "url"), e.Request.URL)
 	if d.URL = address.fill("{}"); len(address.exprs) > 0 {
@@ -224,7 +230,7 @@ func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
 	case !slices.ContainsFunc(d.Requests, Request.repeatable):
 		d.Retry.Attempts, d.Retry.Implied = 1, true
 		if retry := field(item, "retry"); retry != nil {
-			p.errorf(retry.Line, "retry has no meaning without honoured: true or atLeastOnce: true: the first failure is final")
+			p.errorf(retry.Line, "retry has no meaning without honoured: true, atLeastOnce: true or readOnly: true: the first failure is final")
 		}
 	case e.Retry.Attempts != nil:
 		d.Retry.Attempts, d.Retry.Declared = *e.Retry.Attempts, true

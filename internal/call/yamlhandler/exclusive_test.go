@@ -1,6 +1,7 @@
 package yamlhandler
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -38,5 +39,33 @@ func TestExclusive_RejectsInvalidExpressions(t *testing.T) {
 		if _, err := readWithLimits(limits); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 4") {
 			t.Errorf("%s: %v, want an error about %s on line 4", limits, err, want)
 		}
+	}
+}
+
+func TestExclusive_ErrorOfJQIsADetail(t *testing.T) {
+	d, err := readWithLimits(`exclusive: '"a:" + .payload.n'`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = d[0].Exclusive(t.Context(), handler.Call{Payload: []byte(`{"n":4711}`)})
+	cause, ok := errors.AsType[*handler.KeyError](err)
+	if !ok || strings.Contains(err.Error(), "4711") || !strings.Contains(cause.Detail, "cannot add") || !strings.Contains(cause.Detail, exampleKey) {
+		t.Errorf("got %v with %+v", err, cause)
+	}
+}
+
+func TestExclusive_ReportsBracesAnywhere(t *testing.T) {
+	for _, limits := range []string{
+		`exclusive: '"a:{{ .payload.a }}"'`, `exclusive: '.payload.a + "{{.id}}"'`, `tenant: '"t{{ .id }}"'`, `tenant: .id}, labels: {a: '"x{{ .id }}"'`,
+	} {
+		file := "[{type: t, " + writeCall + ", retry: {attempts: 50}, limits: {" + limits + "}}]"
+		d, err := ReadHandlers(strings.NewReader(file), variables)
+		if err != nil || len(d[0].Warnings) != 1 || !strings.Contains(d[0].Warnings[0], "{{") {
+			t.Errorf("%s: got %+v, %v", limits, d, err)
+		}
+	}
+	_, err := readWithLimits("exclusive: 'a:{{ .payload.a }}'")
+	if err == nil || !strings.Contains(err.Error(), `\(.payload.`) {
+		t.Errorf("got %v, want an error that shows how to insert a value", err)
 	}
 }

@@ -82,7 +82,9 @@ func suggestField(problem string) string {
 	places := fieldPlaces{}
 	places.add(reflect.TypeFor[entry](), "")
 	places.add(reflect.TypeFor[Auth](), "auth.")
-	places["when"], places["compensate"] = []string{"to a step"}, []string{"to a step"}
+	for _, ofStep := range []string{"when", "compensate", "readOnly"} {
+		places[ofStep] = []string{"to a step"}
+	}
 	if len(places[name]) > 0 {
 		return ": move it " + strings.Join(places[name], ", or ")
 	}

@@ -55,6 +55,7 @@ type idempotencyEntry struct {
 
 func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 	switch {
+	case d.ReadOnly: // checkReadOnly reports an idempotency field
 	case e.Honoured == nil:
 		p.errorf(at(item, "idempotency"), "idempotency: { honoured: true or false } is missing: it decides whether a call may be retried")
 	case *e.Honoured && e.AtLeastOnce:
@@ -84,7 +85,7 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 }
 
 // repeatable reports whether the call may be sent again after an unknown outcome.
-func (d Request) repeatable() bool { return d.Idempotent || d.AtLeastOnce }
+func (d Request) repeatable() bool { return d.Idempotent || d.AtLeastOnce || d.ReadOnly }
 
 func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	line := func(name string) int { return at(item, "idempotency", name) }

@@ -41,7 +41,9 @@ func (p *parser) labels(item *yaml.Node, entries map[string]scalar) func(context
 		case strings.HasPrefix(source, "{{"):
 			p.errorf(line, "labels.%s is one jq expression: remove {{ and }}", name)
 		default:
-			if e := p.compileExpr(line, source, labelInputs, jq.CompileKey); e != nil {
+			e := p.compileExpr(line, source, labelInputs, jq.CompileKey)
+			p.checkBraces(line, "labels."+name, source, e)
+			if e != nil {
 				labels = append(labels, label{name, line, e, e.NullParts()})
 			}
 		}

@@ -37,7 +37,20 @@ func (p *parser) compileLimit(item *yaml.Node, name string, s scalar, example st
 	default:
 		p.messageFields = nil
 		e.expr = p.compileExpr(e.line, source, limitInputs, compile)
-		e.reader.messageFields = p.messageFields
+		e.reader.messageFields, e.reader.secrets = p.messageFields, p.secrets
+		p.checkBraces(e.line, "limits."+name, source, e.expr)
 	}
 	return e
+}
+
+// checkBraces reports a template's braces in the named jq expression. If it compiles, they are text in a string, and
+// different tasks get the same value.
+func (p *parser) checkBraces(line int, name, source string, compiled *jq.Expr) {
+	report := p.warnf
+	if compiled == nil {
+		report = p.errorf
+	}
+	if strings.Contains(source, "{{") {
+		report(line, `{{ … }} inserts no value in %s, which is one jq expression: write '"text:\(.payload.name)"'`, name)
+	}
 }

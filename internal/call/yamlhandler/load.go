@@ -174,6 +174,7 @@ type Request struct {
 	Compensates string // in a compensation, the step that it undoes
 
 	AtLeastOnce bool // the call is not Idempotent, but a second effect is harmless
+	ReadOnly    bool // the step has no effect, so it is repeated without a key
 
 	Idempotent bool
 	Header     string         // the header that carries the key, if any

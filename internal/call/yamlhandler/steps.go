@@ -14,6 +14,7 @@ import (
 // stepEntry is one of a handler's steps as written in the file.
 type stepEntry struct {
 	Call       callEntry  `yaml:",inline"`
+	ReadOnly   bool       `yaml:"readOnly"`
 	When       scalar     `yaml:"when"`
 	Compensate *callEntry `yaml:"compensate"`
 }
@@ -43,6 +44,8 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 		if i == 0 && step.Call.Request.Results {
 			p.errorf(at(node, "request", "results"), "there are no results before the first step")
 		}
+		p.checkReadOnly(node, step)
+		step.Call.readOnly = step.ReadOnly
 		r := p.request(node, step.Call)
 		p.when(node, step.When, &r)
 		requests = p.link(requests, r)
@@ -55,6 +58,19 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 	}
 	p.checkNames(item, requests)
 	return requests
+}
+
+// checkReadOnly reports the fields of a read-only step that only a call with an effect can have.
+func (p *parser) checkReadOnly(node *yaml.Node, e stepEntry) {
+	reject := func(name string, present bool) {
+		if e.ReadOnly && (present || field(resolve(node), name) != nil) {
+			p.errorf(at(node, name), "%s has no meaning with readOnly: true: remove it, or remove readOnly if the call has an effect", name)
+		}
+	}
+	reject("idempotency", e.Call.Idempotency != idempotencyEntry{})
+	reject("compensate", e.Compensate != nil)
+	reject("poll", e.Call.Poll != nil)
+	reject("lookup", e.Call.Lookup != nil)
 }
 
 // link appends the newly parsed request r to earlier, and records which results of earlier steps r reads.

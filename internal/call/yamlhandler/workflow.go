@@ -11,9 +11,10 @@ import (
 	"oneeffect/internal/queue/jq"
 )
 
-// isWorkflow reports whether the handler must run as a workflow, because a step has a "when" or "compensate" field.
+// isWorkflow reports whether the handler must run as a workflow, because a step has a "when", "compensate" or
+// "readOnly" field.
 func (d Declared) isWorkflow() bool {
-	return slices.ContainsFunc(d.Requests, func(r Request) bool { return r.when != nil || r.Compensates != "" })
+	return slices.ContainsFunc(d.Requests, func(r Request) bool { return r.when != nil || r.Compensates != "" || r.ReadOnly })
 }
 
 // workflow returns a workflow function that runs each step whose condition is true, and then registers the step's

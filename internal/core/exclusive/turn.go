@@ -133,8 +133,12 @@ func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
 func (t *Turn) runWithoutKey(c *claim.Claim) journal.Decision {
 	switch {
 	case t.invalid != nil:
-		return t.Attempt.StopWith(message.InvalidPayload, handler.Report{Description: fmt.Sprintf(
-			"the task has no exclusive key, because %v: repair the payload, or correct the handler and replay the task", t.invalid)})
+		r := handler.Report{Description: fmt.Sprintf("the task has no exclusive key, because %v", t.invalid)}
+		r.Detail = "repair the payload, or correct the handler and replay the task"
+		if cause, ok := errors.AsType[*handler.KeyError](t.invalid); ok {
+			r.Detail = cause.Detail + ": " + r.Detail
+		}
+		return t.Attempt.StopWith(message.InvalidPayload, r)
 	case t.declared() && t.settles == nil:
 		pending, _ := c.PendingStep()
 		t.settles = &pending.Name

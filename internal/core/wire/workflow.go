@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Workflow is the progress of a workflow, or of a YAML handler that uses "when" or "compensate".
+// Workflow is the progress of a workflow, or of a YAML handler that uses "when", "compensate" or "readOnly".
 type Workflow struct {
 	Entries      []WorkflowEntry `json:"entries"` // in order
 	Pending      PendingEntry    `json:"pending,omitzero"`

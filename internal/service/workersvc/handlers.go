@@ -74,6 +74,18 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 	return loaded, err
 }
 
+// warnOfDefaultAttempts warns of each exclusive Go handler that may make an idempotent call, and sets no attempts.
+// loadYAML has logged that of a YAML handler.
+func (s *Service) warnOfDefaultAttempts() {
+	for _, h := range s.cfg.Handlers {
+		unknownSteps := h.Workflow != nil
+		if h.Exclusive != nil && !h.Retry.Declared && (unknownSteps || h.KeyWindow() > 0) {
+			s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "exclusive handler has the default attempts",
+				slog.String("type", h.Type), slog.String("warning", handler.AttemptsWarning("WithAttempts", unknownSteps || h.AtLeastOnce())))
+		}
+	}
+}
+
 // logSchedules logs the next times of each schedule that the worker runs, and the warning about its expression.
 // loadYAML has logged that of a YAML handler.
 func (s *Service) logSchedules(handlers map[string]*handler.Handler) {

@@ -92,8 +92,9 @@ func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handle
 func declarations(handlers map[string]*handler.Handler) (all []constraints.Handler) {
 	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
 		h := handlers[taskType]
+		repeatsWithoutKey := slices.ContainsFunc(h.Steps, func(s handler.Step) bool { return s.AtLeastOnce || s.ReadOnly })
 		all = append(all, constraints.Handler{
-			Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: h.AtLeastOnce(),
+			Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: repeatsWithoutKey,
 			Call:       constraints.Is(h.Type+" request.timeout", h.Timeout()),
 			Calls:      constraints.Constant(h.Type+" steps", max(len(h.Steps), 1)),
 			KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -183,7 +184,8 @@ func (a *app) renderHandler(path *string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "render TYPE PAYLOAD", Short: "Print the requests for a payload, with secrets masked", Args: cobra.ExactArgs(2),
 		Long: `Print the requests that a handler would send, with secrets masked. Nothing is sent.
-PAYLOAD is JSON, @FILE, or - for standard input.
+PAYLOAD is JSON, @FILE, or - for standard input. The task's exclusive key and labels
+go to standard error.
 
 Each call is followed by its poll, lookup and compensation. In a poll URL,
 FROM-RESPONSE stands for a value from the call's response. If the response names another
@@ -193,10 +195,14 @@ origin, the poll goes there, without the call's headers and credentials.`,
 				return err
 			}
 			if s.exclusive != nil {
-				_, err := s.exclusive(c.Context(), s.task)
+				key, err := s.exclusive(c.Context(), s.task)
+				if cause, ok := errors.AsType[*handler.KeyError](err); ok {
+					err = errors.New(cause.Text())
+				}
 				if err != nil {
 					return renderError(c.Context(), *path, fmt.Errorf("the task would have no exclusive key, because %w", err))
 				}
+				fmt.Fprintln(a.Stderr, "exclusive key:", plain(key))
 			}
 			if s.labels != nil {
 				l := claim.NewLabelling(s.labels(c.Context(), s.task.Payload))

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"oneeffect/test/support/prose"
@@ -13,8 +14,11 @@ func TestHandlers_RenderChecksTheExclusiveKey(t *testing.T) {
 	if err := os.WriteFile("handlers.yaml", []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := taskctl(t, nil, "handlers", "render", "t", `{"account":"acme"}`); !prose.Names(got.out, "POST http://h/x") {
+	if got := taskctl(t, nil, "handlers", "render", "t", `{"account":"acme"}`); !prose.Names(got.out, "POST http://h/x") || !strings.Contains(got.errOut, "a:acme") {
 		t.Errorf("with a key: %+v", got)
+	}
+	if got := taskctl(t, nil, "handlers", "render", "t", `{"account":42}`); got.out != "" || !strings.Contains(got.errOut, "cannot add") {
+		t.Errorf("with a number: %+v", got)
 	}
 	if got := taskctl(t, nil, "handlers", "render", "t", `{}`); got.out != "" || !prose.Names(got.errOut, ".payload.account & limits.exclusive") {
 		t.Errorf("without a key: %+v", got)

@@ -40,6 +40,9 @@ PAYLOAD is JSON, @FILE, or - for standard input.`,
 			if len(s.requests) > 1 {
 				return command.Usage(fmt.Errorf("%s has several steps", args[0]), "verify each one, starting with --step "+request.Step)
 			}
+			if request.ReadOnly {
+				return command.Usage(errors.New("the step has readOnly: true, so it sends no key"), "verify a step that has an effect")
+			}
 			if !request.Idempotent {
 				return command.Usage(errors.New("the call has honoured: false, so it sends no key"), "declare how the API accepts a key, then verify it")
 			}
