@@ -48,11 +48,12 @@
 //
 // Register the handler for a task type with [Handle]. [Idempotent] declares that the downstream
 // deduplicates by key, and for how long it retains one. Within that time, the worker can safely
-// retry after a timeout or a crash. An [Option] changes a default, here the wait between attempts.
+// retry after a timeout or a crash. An [Option] changes a default. These two retry a 500 about once
+// a minute for three hours.
 //
 //	func registerCharge(w *oneeffect.Worker) {
 //		oneeffect.Handle(w, "order.charge", oneeffect.Idempotent(24*time.Hour), chargeOrder,
-//			oneeffect.WithBackoff(time.Second, time.Minute))
+//			oneeffect.WithAttempts(200), oneeffect.WithBackoff(time.Second, time.Minute))
 //	}
 //
 // A program's main function creates the worker, registers its handlers and runs it.
@@ -192,13 +193,13 @@
 // Two changes to one account could run at once, and overwrite each other. [WithExclusive] runs one
 // task at a time for each key, across all workers:
 //
-//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
+//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
 //		oneeffect.WithExclusive(func(m accountChanged) string { return "account:" + m.Account }))
 //
 // To find an account's tasks when its owner calls, label them with [WithLabels], and pass the label
 // to [Worker.List]:
 //
-//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
+//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
 //		oneeffect.WithLabels(func(m accountChanged) map[string]string { return map[string]string{"account": m.Account} }))
 //
 // A monthly bill needs no message. With [WithSchedule], the workers start one task at 02:00 on the
@@ -208,7 +209,7 @@
 //		func(ctx context.Context, t oneeffect.Task[oneeffect.Occurrence]) (struct{}, error) {
 //			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", t.Payload)
 //		},
-//		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
+//		oneeffect.WithAttempts(50), oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 //
 // # Testing
 //

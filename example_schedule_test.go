@@ -19,7 +19,7 @@ func ExampleWithSchedule() {
 		func(ctx context.Context, t oneeffect.Task[oneeffect.Occurrence]) (struct{}, error) {
 			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", t.Payload)
 		},
-		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
+		oneeffect.WithAttempts(50), oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 	if err := w.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 
 func registerCharge(w *oneeffect.Worker) {
 	oneeffect.Handle(w, "order.charge", oneeffect.Idempotent(24*time.Hour), chargeOrder,
-		oneeffect.WithBackoff(time.Second, time.Minute))
+		oneeffect.WithAttempts(200), oneeffect.WithBackoff(time.Second, time.Minute))
 }
 
 // The payment API applies the first call, but its response is lost. The worker calls again with

@@ -101,6 +101,9 @@ func WithTimeout(d time.Duration) Option {
 // fails after its fourth call, because the 429 applied nothing. A [Middleware] that fails before any call spends a try
 // too.
 //
+// With the default backoff, 8 tries last about four minutes, and 50 over three hours. Prefer the latter for [Idempotent]
+// calls, above all with [WithExclusive].
+//
 // A call during an outage or a crash normally spends no try. To limit the wait for an outage, use [WithDeadline].
 //
 // An [AtLeastOnce] call is the exception: with this option, each unknown outcome spends a try. The customer then gets

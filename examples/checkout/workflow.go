@@ -23,7 +23,9 @@ type (
 
 var day = oneeffect.Idempotent(24 * time.Hour) // the shop retains a key for a day
 
-func register(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "order.place", checkout) }
+func register(w *oneeffect.Worker) {
+	oneeffect.HandleWorkflow(w, "order.place", checkout, oneeffect.WithAttempts(50))
+}
 
 func checkout(wf *oneeffect.Workflow[order]) (string, error) {
 	charge, err := oneeffect.RunStep(wf, "charge", day, post("/charges", wf.Payload.Cents))

@@ -15,3 +15,4 @@
     success: '.body.status | IN("COMPLETED", "PARTIALLY_REFUNDED", "REFUNDED")'
     rejected: '.body.status | IN("DECLINED", "FAILED")'
   result: /id
+  retry: { attempts: 50 }

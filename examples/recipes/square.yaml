@@ -12,3 +12,4 @@
     success: '.body.payment.status | IN("APPROVED", "COMPLETED")'
     rejected: '.body.payment.status | IN("FAILED", "CANCELED")'
   result: /payment/id
+  retry: { attempts: 40, backoff: 2s..1m } # about 35 minutes, to fit in the window

@@ -14,3 +14,4 @@
     inProgress: 409
     replayedHeader: Idempotent-Replayed
   result: /id
+  retry: { attempts: 50 }

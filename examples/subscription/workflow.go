@@ -17,7 +17,9 @@ func consumeSubscriptions(cfg oneeffect.Config) oneeffect.Config {
 	return cfg
 }
 
-func register(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "Subscribed", bill) }
+func register(w *oneeffect.Worker) {
+	oneeffect.HandleWorkflow(w, "Subscribed", bill, oneeffect.WithAttempts(50))
+}
 
 const day = 24 * time.Hour
 
