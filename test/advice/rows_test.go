@@ -285,8 +285,22 @@ var rows = []row{
 	{"stale read, done by hand", onQueue, story{
 		exclusive(), deploy("=read charge ship"), step("charge", rejects), placed, follow(AllDone, Resolve, byHand("charge", "ship")),
 	}, completed, "read charge ship"},
+	{"stale read after a signal", onQueue, story{
+		signalledAndStale, never(StartsOver, Replay), follow(ForgetsSignals, Replay, fixed), follow(AwaitsSignal, Signal),
+	}, completed, "read read charge"},
+
+	// A signal that a failed task has not read.
+	{"signalled after its failure, replayed", onBoth, story{
+		signalledLate, follow(HasUnreadSignals, ReadOn), follow(CauseFixed, Replay, fixed),
+	}, completed, "remind"},
+	{"signalled after its failure, given up", onQueue, story{
+		signalledLate, follow(HasUnreadSignals, ReadOn), follow(NotWanted, Cancel), never(HasUnreadSignals, ReadOn),
+	}, cancelled, ""},
 
 	// Children.
+	{"parent of a half changed account cancelled", onQueue, story{
+		childHalfDone, follow(NoLongerWanted, Cancel, byHand("release")),
+	}, cancelled, "reserve release"},
 	{"task of a fan-out failed", onOrchestrator, story{
 		deploy("charge"), step("charge", rejects), placedInFanOut, follow(ChildFailed, Show), follow(CauseFixed, Replay, fixed),
 	}, completed, "charge"},

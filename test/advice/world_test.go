@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,8 @@ type world struct {
 	env     process.Environment // taskctl's
 	deps    process.Deps
 	console http.Handler
+
+	childOptions []oneeffect.Option // in addition to options, for the type of the order's child
 
 	payload string // the order's first
 	backup  []byte // a deleted claim
@@ -121,7 +124,11 @@ func (w *world) startWorker() {
 	}
 	worker := oneeffect.NewWorker(cfg)
 	for level, program := range w.programs {
-		register(worker, level, program, w.options)
+		options := w.options
+		if level == 1 {
+			options = slices.Concat(options, w.childOptions)
+		}
+		register(worker, level, program, options)
 	}
 	w.stop = w.Go(worker.Run)
 }

@@ -306,6 +306,16 @@ var executionMutants = []mutant{
 		"../test/advice.TestExclusive_HolderIsNotDiscarded",
 	},
 	{
+		"O13", "a bulk replay forgets a signal", "queue/deadletter/scope.go",
+		`&& m.forgetsSignals(o):`, `&& false:`,
+		"../test/advice.TestSignals_BulkReplayLeavesASignalledTask",
+	},
+	{
+		"O13", "a replay forgets a signal that has arrived meanwhile", "core/claim/nextrepair.go",
+		`write && current.SignalCount() > signals`, `false`,
+		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",
+	},
+	{
 		"O7", "a scheduled task is sent at once", "orchestrator/dispatch.go",
 		`!e.RunAt.IsZero()`, `false`,
 		"orchestrator.TestSchedule_EverySendIsScheduled",

@@ -69,10 +69,15 @@ func ChooseRepair(current *Claim, age time.Duration, run int, body []byte) (next
 	return next, true, nil
 }
 
-// RecordRepair applies ChooseRepair to the stored claim. Send the repair only if it succeeds.
-func (m *Manager) RecordRepair(ctx context.Context, id string, run int, body []byte) error {
+// RecordRepair applies ChooseRepair to the stored claim. Send the repair only if it succeeds. signals is the
+// SignalCount that the operator's tool has seen. A later signal rejects the repair, which would drop it without a warning.
+func (m *Manager) RecordRepair(ctx context.Context, id string, run int, body []byte, signals int) error {
 	_, err := m.updatePrimary(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
-		return ChooseRepair(current, age, run, body)
+		next, write, err := ChooseRepair(current, age, run, body)
+		if write && current.SignalCount() > signals {
+			return *current, false, cannotResolve("it was not started again, because a signal has arrived since its claim was read")
+		}
+		return next, write, err
 	})
 	if err != nil {
 		return fmt.Errorf("record the repair in claim %s: %w", id, err)

@@ -3,6 +3,8 @@ package claim
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"oneeffect/internal/core/journal"
 )
@@ -62,7 +64,10 @@ func (c *Claim) Warnings() (warnings []string) {
 // ignores because they were sent before a repair. failed is set if the task can still be replayed.
 func (c *Claim) UnreadSignals(failed bool) (warnings []string) {
 	why := "it came after its wait had ended, or the task never waited for it"
-	if failed && c.Workflow != nil && c.Workflow.Undoing == "" && (!c.FunctionFailed() || c.PendingRepair() != nil) {
+	switch {
+	case failed && c.continuesBeforeSignals():
+		why = c.replayOrder()
+	case failed && c.Workflow != nil && c.PendingRepair() != nil:
 		why = "it is stored for a replay, which reads it if the workflow then waits for it"
 	}
 	for _, s := range c.Unconsumed() {
@@ -77,4 +82,47 @@ func (c *Claim) UnreadSignals(failed bool) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// ReplayWarning returns what an operator must know before the replay of a failed task with unread signals, or "". Such a
+// signal may have withdrawn what the failed step does. c may be nil.
+func (c *Claim) ReplayWarning() string {
+	if c == nil || c.Status != StatusFailed || !c.continuesBeforeSignals() {
+		return ""
+	}
+	unread := c.Unconsumed()
+	if len(unread) == 0 {
+		return ""
+	}
+	return "it has not read " + NameSignals(unread) + ": " + c.replayOrder()
+}
+
+// continuesBeforeSignals reports whether a replay would continue the workflow, which reads a signal only at a later wait.
+func (c *Claim) continuesBeforeSignals() bool {
+	return c.Workflow != nil && c.Workflow.Undoing == "" && !c.FunctionFailed() && c.PendingRepair() == nil
+}
+
+func (c *Claim) replayOrder() string {
+	first := "runs the steps up to its next wait"
+	if step, pending := c.PendingStep(); pending {
+		first = fmt.Sprintf("repeats step %q", step.Name)
+	}
+	return "a replay " + first + " before it reads any signal, and a task that starts over never reads its earlier signals"
+}
+
+// NameSignals names at least one signal for people, without the values.
+func NameSignals(signals []journal.Signal) string {
+	const shown = 5
+	var names []string
+	for _, s := range signals {
+		names = append(names, strconv.Quote(s.Name))
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	switch {
+	case len(names) == 1:
+		return "the signal " + names[0]
+	case len(names) > shown:
+		names = append(names[:shown], "and others")
+	}
+	return "the signals " + strings.Join(names, ", ")
 }

@@ -126,6 +126,8 @@ type DeadLetter struct {
 
 	Compensation Compensation `json:"compensation,omitzero"`
 	Effect       string       `json:"effect,omitzero"` // what the execution has applied; empty if the message has none
+
+	Warning string `json:"warning,omitzero"` // as in Eligibility
 }
 
 // DeadLetterPage is one page of the dead-letter queue.
@@ -157,6 +159,9 @@ type Eligibility struct {
 	Correction Correction `json:"correction,omitzero"`
 	// Compensation is the state of a workflow's compensations, which Why also describes in words.
 	Compensation Compensation `json:"compensation,omitzero"`
+
+	// Warning is set if the workflow has unread signals, because a replay repeats the failed step before it reads them.
+	Warning string `json:"warning,omitzero"`
 }
 
 // Compensation is the state of a failed workflow's compensations. It is zero for any other task, and if the

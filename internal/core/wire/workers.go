@@ -59,6 +59,7 @@ type Worker struct {
 	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics in the worker's -send-to flag
 
 	Schedules map[string]message.Schedule `json:"schedules,omitempty"` // by type: the schedule that the worker has
+	Exclusive []string                    `json:"exclusive,omitempty"` // the types that have an exclusive key; absent for a 0.7.0 worker
 }
 
 // WorkerProjection is one of a worker's projections.

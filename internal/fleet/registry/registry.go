@@ -62,6 +62,8 @@ type Setup struct {
 	// KeyWindows has each type's shortest key window in seconds, or 0 if no step has a key. It omits a workflow that
 	// chooses its steps as it runs.
 	KeyWindows map[string]float64 `json:"keyWindowSeconds,omitempty"`
+	// Exclusive has the types whose handlers have an exclusive key, sorted. A 0.7.0 worker erases the field.
+	Exclusive []string `json:"exclusive,omitempty"`
 	// Schedules has the schedules that the worker runs, by type.
 	Schedules map[string]message.Schedule `json:"schedules,omitempty"`
 }
@@ -184,6 +186,19 @@ func (f Fleet) Behind(format int) []WorkerRow {
 	return slices.DeleteFunc(f.Everywhere().rows(), func(w WorkerRow) bool {
 		return w.State == StateStopped || w.State == StateLost || HighestFormat(w) >= format
 	})
+}
+
+// PauseWarnings returns what a pause puts at risk.
+func (f Fleet) PauseWarnings(p typestate.Pause) (warnings []string) {
+	if warning := f.KeyWarning(p); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	all := f.Everywhere()
+	exclusive := func(r Registration) bool { return slices.Contains(r.Exclusive, p.Type) }
+	if p.Paused && slices.ContainsFunc(all.Sources(), func(source string) bool { return slices.ContainsFunc(all.Current(source), exclusive) }) {
+		warnings = append(warnings, "the type is exclusive, and its started tasks keep their keys during the pause: tasks of other types with those keys wait too, and can fail as DeadlinePassed")
+	}
+	return warnings
 }
 
 // KeyWarning returns the warning that a pause outlasts the key window of its type on any source, or "".

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"fmt"
+	"strings"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
@@ -36,6 +37,7 @@ func (s Situation) With(f operator.Family) Situation {
 	if s.Family = f; s.claim != nil {
 		s.Offers.Cancel = s.Offers.Cancel || s.claim.DecideStop(false, f.ParentStopped).Stops || f.Unfinished && s.claim.Finished()
 	}
+	s.cancel.Fact = strings.Trim(f.HalfChanged.Summary()+"; "+s.cancel.Fact, "; ")
 	return s
 }
 

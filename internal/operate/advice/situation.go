@@ -54,6 +54,7 @@ type Situation struct {
 type Offers struct {
 	Verdict      deadletter.Verdict // empty unless the task has failed
 	Why          string
+	Warning      string // about signals that a replay would read too late
 	Compensation wire.Compensation
 	Correction   wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
 
@@ -72,7 +73,7 @@ func OfExecution(v api.View) Situation {
 	if a == nil {
 		return Situation{View: v, Offers: Offers{Cancel: v.Status == execution.Running, Signal: readsSignals(v)}}
 	}
-	o := Offers{Verdict: a.Verdict, Why: a.Why, Compensation: a.Compensation, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
+	o := Offers{Verdict: a.Verdict, Why: a.Why, Warning: a.Warning, Compensation: a.Compensation, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
 	if v.FailedWith(message.IdempotencyKeyReused) {
 		o = Offers{Verdict: deadletter.PayloadConflict, Why: "its id belongs to a task with another payload, so a separate task needs a new id", Discard: o.Discard}
 		return Situation{View: v, Offers: o}
@@ -106,7 +107,7 @@ func OfLetter(m deadletter.Message, source Source) Situation {
 func ofLetter(m deadletter.Message, source Source, queued bool) Situation {
 	c := m.Claim
 	s := Situation{View: api.ViewOfMessage(m, source.Now), Letter: &m, claim: c, cancel: cancelOf(c), queued: queued, cannotSend: source.CannotSend}
-	o := Offers{Verdict: m.Verdict, Why: m.Why, Compensation: m.Compensation, Correction: deadletter.CorrectionOf(c)}
+	o := Offers{Verdict: m.Verdict, Why: m.Why, Warning: c.ReplayWarning(), Compensation: m.Compensation, Correction: deadletter.CorrectionOf(c)}
 	o.Discard, o.Cancel = m.CheckDiscard(deadletter.Scope{Named: true}) == nil, c.DecideStop(false, false).Stops
 	if u := m.Unclaimed; c == nil && u.Key != "" {
 		o.Cancel, s.cancel = true, EarlyCancel(u)
@@ -229,7 +230,7 @@ func OfClaim(stored claim.Stored, letters Letters, source Source) Situation {
 		own.Judge(&stored, source.Now)
 	}
 	v := api.ViewOfClaim(c, source.Now)
-	s := Situation{View: v, claim: c, cancel: cancelOf(c), Offers: Offers{Why: deadletter.WhyResolvedSteps(c), Compensation: deadletter.CompensationOf(c), Signal: readsSignals(v), Cancel: c.DecideStop(false, false).Stops}}
+	s := Situation{View: v, claim: c, cancel: cancelOf(c), Offers: Offers{Why: deadletter.WhyResolvedSteps(c), Warning: c.ReplayWarning(), Compensation: deadletter.CompensationOf(c), Signal: readsSignals(v), Cancel: c.DecideStop(false, false).Stops}}
 	source.AllRead = letters.Read
 	due, overdue := stored.Overdue(source.Circumstances)
 	// Overdue ignores a backlog after a day, but the workers may have been stopped for longer than that.

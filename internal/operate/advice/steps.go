@@ -35,6 +35,7 @@ func (s Situation) Advise() []Step {
 	if left := s.letters.ids(func(m deadletter.Message) bool { return !m.NeverRan() }); left != nil && s.claim.Stopped() {
 		p.add(NothingLeft, Discard, Args{Letters: left})
 	}
+	p.signals()
 	p.exclusiveKey()
 	o := p.Offers
 	p.offer(o.Signal, Signal, Args{})

@@ -133,9 +133,7 @@ func (srv *Server) pauseView(ctx context.Context, p typestate.Pause, states type
 	if !p.Paused {
 		return v
 	}
-	if warning := srv.readFleet(ctx).KeyWarning(states.Pause(p.Type)); warning != "" {
-		v.Warnings = append(v.Warnings, warning)
-	}
+	v.Warnings = srv.readFleet(ctx).PauseWarnings(states.Pause(p.Type))
 	var err error
 	if v.Expiries, err = srv.expiriesOf(ctx, p); err != nil {
 		v.Warnings = append(v.Warnings, "could not read the waiting tasks from Cosmos DB to check when they expire")

@@ -35,6 +35,7 @@ type letterRow struct {
 	wire.DeadLetter
 	Name, Link string
 	Inherited  bool
+	HoldsKey   bool
 }
 
 // HasReplayForm reports whether the row has a replay button. A replay for which the operator must confirm that

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
@@ -22,11 +23,12 @@ type queueLetters struct {
 
 func messageRow(source string, m deadletter.Message) letterRow {
 	return letterRow{
-		Name: cmp.Or(m.Key(), "message "+m.ID), Link: messageAddress("", source, m.ID), Inherited: m.Inherited,
+		Name: cmp.Or(m.Key(), "message "+m.ID), Link: messageAddress("", source, m.ID), Inherited: m.Inherited, HoldsKey: m.HoldsKey(),
 		DeadLetter: wire.DeadLetter{
 			ID: m.ID, Key: m.Key(), Preview: operator.Preview(m.Dead),
 			Sequence: m.Sequence, MessageID: m.OriginalID, Reason: m.Reason, Description: m.Description, EnqueuedAt: m.EnqueuedAt,
 			DeliveryCount: m.DeliveryCount, Type: m.Type(), Run: m.Run, Verdict: m.Verdict, Why: m.Why, Compensation: m.Compensation, Effect: m.Effect(),
+			Warning: m.Claim.ReplayWarning(),
 		},
 	}
 }
@@ -73,6 +75,9 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 				// Show why this message is not safe to replay. The default text advises a replay with a filter on the
 				// message's verdict, but such a replay would not run most of these tasks either.
 				shown.Detail = r.Why
+			}
+			if request.Action == "replay" && r.Outcome == deadletter.Done && shown.Warning != "" {
+				shown.Detail = strings.TrimSuffix(shown.Warning+"; "+shown.Detail, "; ")
 			}
 			if request.Action == "discard" && shown.Detail == "" && r.CanStillRun() {
 				shown.Detail = canStillRun

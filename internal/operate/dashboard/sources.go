@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/typestate"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/operate/operator"
 )
@@ -73,15 +74,20 @@ func (s *Server) letterQueue(r *http.Request, name string) (letterQueue, error) 
 
 // holds are the pauses, circuit breakers and Retry-After waits that keep workers from starting tasks.
 type holds struct {
-	Pauses   []typestate.Pause
+	Pauses   []shownPause
 	Breakers []typestate.Report
 	HeldBack []string // the task types that Breakers hold back
 }
 
-func holdsOf(states typestate.States, shown func(taskType string) bool) (h holds) {
+type shownPause struct {
+	typestate.Pause
+	Warnings []string
+}
+
+func holdsOf(states typestate.States, fleet registry.Fleet, shown func(taskType string) bool) (h holds) {
 	for _, pause := range states.Pauses {
 		if pause.Paused && shown(pause.Type) {
-			h.Pauses = append(h.Pauses, pause)
+			h.Pauses = append(h.Pauses, shownPause{pause, fleet.PauseWarnings(pause)})
 		}
 	}
 	for _, report := range states.Reports {
@@ -113,7 +119,11 @@ func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	states, err := s.opts.Queues.States(r.Context())
-	if data.holds = holdsOf(states, func(string) bool { return true }); err != nil {
+	var fleet registry.Fleet
+	if len(sources) > 0 {
+		fleet = sources[0].Fleet // every source has the whole fleet
+	}
+	if data.holds = holdsOf(states, fleet, func(string) bool { return true }); err != nil {
 		data.Problem = &problem{Status: http.StatusBadGateway, Title: "Paused types are not shown", Detail: err.Error()}
 	}
 	data.Counts = s.currentCounts(r.Context(), sources)

@@ -24,7 +24,7 @@ func (s *Server) readUnfinished(ctx context.Context, source Source) (u unfinishe
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	states, _ := s.opts.Queues.States(ctx) // the page "Sources" reports a failure of this read
-	u.holds = holdsOf(states, func(taskType string) bool { return slices.Contains(source.Types, taskType) })
+	u.holds = holdsOf(states, source.Fleet, func(taskType string) bool { return slices.Contains(source.Types, taskType) })
 	u.Overdue, u.OverdueErr = overdueTasks(ctx, source)
 	u.Waiting, u.MoreWaiting, u.WaitingErr = source.Waiting(ctx, queuePageSize)
 	u.Waiting = slices.DeleteFunc(u.Waiting, func(w claim.Stored) bool {

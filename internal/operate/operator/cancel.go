@@ -111,6 +111,11 @@ func (c Cancellation) Cautions(now time.Time) (facts []string) {
 		facts = append(facts, "the task keeps its exclusive key until "+c.KeyFreeAt.Format(time.RFC3339)+
 			", and the tasks that wait for that key then start: pause their types until you have checked the downstream and corrected it")
 	}
+	var halfChanged HalfChanged
+	for i := range c.Children {
+		halfChanged = halfChanged.with(&c.Children[i])
+	}
+	facts = append(facts, halfChanged.Warnings()...)
 	if c.Effect() != journal.EffectUnknown {
 		return facts
 	}

@@ -37,7 +37,8 @@ type Family struct {
 	GivenUp       bool `json:"-"` // a replay would have run the newest step's rejected children, but each now stays rejected
 	LeaseExpired  bool `json:"-"` // the task is a child whose holder has stopped renewing its lease
 
-	Use claim.ChildUse `json:"-"` // what the task is to its parent
+	Use         claim.ChildUse `json:"-"` // what the task is to its parent
+	HalfChanged HalfChanged    `json:"-"` // of the unfinished children, and those below them
 }
 
 // ChildStep describes the children of one step.
@@ -207,7 +208,9 @@ func (r *familyReader) open(ctx context.Context, parent *claim.Claim) (children 
 			need := cmp.Or(r.need(s), r.needBelow(ctx, &s.Claim))
 			child = relativeOf(&s.Claim)
 			child.Detail, child.NeedsOperator = cmp.Or(need, child.Detail), need != ""
-			r.Unfinished = r.Unfinished || !s.Claim.Finished()
+			if !s.Claim.Finished() {
+				r.Unfinished, r.HalfChanged = true, r.HalfChanged.with(&s.Claim)
+			}
 		} else if parent.Children.Created {
 			child.Status, child.Effect = statusMissing, journal.EffectUnknown
 		}

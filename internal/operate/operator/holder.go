@@ -74,14 +74,19 @@ func (o *Operator) HolderOf(ctx context.Context, c *claim.Claim) (*Holder, error
 	if err != nil || exclusive.Free(c.Exclusion.Key, &stored) {
 		return nil, err
 	}
-	h, origin := Holder{Relative: relativeOf(&stored.Claim), FreeAt: keyFreeAt(&stored)}, stored.Claim.Origin
-	if origin.Consumer != c.Origin.Consumer {
+	return new(o.holder(&stored, c.Origin.Consumer)), nil
+}
+
+// holder describes the holder of a key to a caller who is looking at the given consumer's tasks.
+func (o *Operator) holder(stored *claim.Stored, consumer string) Holder {
+	h, origin := Holder{Relative: relativeOf(&stored.Claim), FreeAt: keyFreeAt(stored)}, stored.Claim.Origin
+	if origin.Consumer != consumer {
 		h.Consumer = origin.Consumer
 	}
 	if h.Consumer != "" && o.Confined { // the caller may have no access to that consumer's tasks
-		h.Relative = Relative{Claim: id, Status: h.Status}
+		h.Relative = Relative{Claim: h.Claim, Status: h.Status}
 	} else {
 		h.MessageType = origin.Type
 	}
-	return &h, nil
+	return h
 }

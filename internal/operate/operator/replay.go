@@ -95,6 +95,9 @@ func (r replayRun) plan(ctx context.Context, letter deadletter.Message) (func() 
 	if letter.OfDiscardedTask() {
 		o.warn("dead letter %s: %s", letter.ID, deadletter.WhyDiscarded)
 	}
+	if warning := letter.SignalWarning(r.options); warning != "" {
+		o.warn("task %q (dead letter %s): %s", letter.Key(), letter.ID, warning)
+	}
 	return func() error { return r.apply(ctx, letter, m, run == 0 || named) }, nil
 }
 
@@ -107,9 +110,6 @@ func (r replayRun) checkReceivers(ctx context.Context, letter deadletter.Message
 	if letter.Repairs(r.options) {
 		if err := o.requireRepairs(ctx, letter); err != nil {
 			return err
-		}
-		if c := letter.Claim; c != nil && len(c.Signals) > 0 {
-			o.warn("the repaired run of %s does not get the signals that precede the repair, such as %q: send them again with another key", letter.ID, c.Signals[0].Name)
 		}
 	}
 	err := cmp.Or(o.checkRetyped(ctx, letter, m), o.predictRepair(ctx, letter, m))

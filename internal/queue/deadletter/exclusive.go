@@ -19,3 +19,6 @@ var whyStartOver = claim.ErrStaleRead.Error() + "; nothing was applied, so a rep
 func (m Message) CanStartOver() bool {
 	return m.Verdict == Inert && m.Claim.HasStaleRead() && m.Repairable() == nil && !m.NeverRan() && !m.Superseded()
 }
+
+// HoldsKey reports whether m is the dead letter of a task that keeps its exclusive key, and so blocks the key's other tasks.
+func (m Message) HoldsKey() bool { return errors.Is(m.CheckDiscard(Scope{Named: true}), ErrKeepsKey) }

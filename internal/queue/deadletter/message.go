@@ -110,13 +110,13 @@ func (m Message) Key() string {
 	return cmp.Or(key, m.DerivedKey, m.Text(delivery.PropertyChild), m.Text(delivery.PropertyStart))
 }
 
-// Version returns a text that changes whenever the message's task runs, finishes, is resolved, or gets a queued run.
+// Version returns a text that changes whenever the message's task runs, finishes, is resolved, or gets a signal or a queued run.
 func (m Message) Version() string {
 	if m.Claim == nil {
 		return "none"
 	}
 	queued := cmp.Or(m.Claim.QueuedRun(), &claim.Waiting{})
-	return fmt.Sprintf("%d.%d.%d.%s%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.Status, queued.Reason+queued.Body+cmp.Or(m.Claim.PendingRepair(), &claim.NextRepair{}).Body)
+	return fmt.Sprintf("%d.%d.%d.%d.%s%s", m.Claim.Run, m.Claim.Fence, len(m.Claim.Resolutions), m.Claim.SignalCount(), m.Claim.Status, queued.Reason+queued.Body+cmp.Or(m.Claim.PendingRepair(), &claim.NextRepair{}).Body)
 }
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.

@@ -45,7 +45,7 @@ func (m Message) RecordRepair(ctx context.Context, claims claim.Store, timeout t
 	case body == nil:
 		body = toSend.Body
 	}
-	return (&claim.Manager{Store: claims, Timeout: timeout}).RecordRepair(ctx, m.ClaimID, run, body)
+	return (&claim.Manager{Store: claims, Timeout: timeout}).RecordRepair(ctx, m.ClaimID, run, body, m.Claim.SignalCount())
 }
 
 // requestsQueuedRun reports whether m is an operator's replay that was dead-lettered before its run could start, for

@@ -52,7 +52,7 @@ func (t *Task) judge(r Record) {
 		t.Effect = r.Effect
 	}
 	if t.Status == string(execution.Failed) && t.OfCurrentRun() && !r.Execution.Discarded() {
-		t.Compensation = CompensationOf(r.Claim)
+		t.Compensation, t.Warning = CompensationOf(r.Claim), r.Claim.ReplayWarning()
 	}
 	t.noLookup = checkLookup(t.Verdict, r.Claim)
 	if t.noLookup == nil && r.Now.Before(r.Execution.SettledAt(r.Delay)) {
@@ -96,6 +96,7 @@ func IsTaskOf(task message.Task, e execution.Execution) bool {
 func (r Record) Advice() *wire.Eligibility {
 	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil, NoClaim: r.Claim == nil, Correction: CorrectionOf(r.Claim), Compensation: CompensationOf(r.Claim)}
 	a.Verdict, a.Why = r.verdict()
+	a.Warning = r.Claim.ReplayWarning()
 	a.IfNotFoundAllowed = checkLookup(a.Verdict, r.Claim) == nil
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {

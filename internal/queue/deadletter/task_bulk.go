@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/core/delivery"
@@ -90,6 +91,9 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 			result.Detail = t.Why // t.Why warns the operator that the replayed task will fail again
 		case t.Compensation.NeedsCheck():
 			result.Detail = t.Why
+		}
+		if !discard && r.Outcome == Done && t.Warning != "" {
+			result.Detail = strings.TrimSuffix(t.Warning+"; "+result.Detail, "; ")
 		}
 		response.Results, response.Done, response.Skipped, response.Failed = append(response.Results, result), p.Done, p.Skipped, p.Failed
 		return nil

@@ -31,6 +31,7 @@ func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool)
 			setup.Deadlines[name] = h.Deadline.Seconds()
 		}
 	}
+	setup.Exclusive = slices.DeleteFunc(slices.Clone(setup.Types), func(name string) bool { return handlers[name].Exclusive == nil })
 	if !existingQueue {
 		return setup
 	}

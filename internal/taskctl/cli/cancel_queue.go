@@ -44,6 +44,12 @@ func (t *target) cancelTask(ctx context.Context, to operator.Address, request op
 				others = slices.DeleteFunc(types, func(name string) bool { return name == found.Origin.Type })
 			}
 		}
+		var warned []string
+		if found.Children.Open > 0 {
+			family := op.Family(ctx, found)
+			warned = family.HalfChanged.Warnings()
+			t.app.warn(append(warned, family.Problem)...)
+		}
 		var done operator.Cancellation
 		switch address, ok := sharedAddress(setup, to, found); {
 		case len(others) > 0 && request.Early:
@@ -69,7 +75,7 @@ func (t *target) cancelTask(ctx context.Context, to operator.Address, request op
 		if err != nil {
 			return t.explainCancel(err, cmp.Or(found.ID, to.Key), noClaim, request.Early)
 		}
-		return t.printCancellation(done, others)
+		return t.printCancellation(done, others, warned)
 	})
 }
 
@@ -95,7 +101,8 @@ func (t *target) explainCancel(err error, key string, noClaim *command.Error, ea
 	return t.explain(err)
 }
 
-func (t *target) printCancellation(done operator.Cancellation, otherTypes []string) error {
+// printCancellation prints the result of a cancel, without the warnings that have preceded it.
+func (t *target) printCancellation(done operator.Cancellation, otherTypes, warned []string) error {
 	c, result := &done.Claim, "cancelled"
 	if done.Repeated {
 		result = "already cancelled"
@@ -116,7 +123,7 @@ func (t *target) printCancellation(done operator.Cancellation, otherTypes []stri
 	if err := t.app.Print(view, nil, rows); err != nil {
 		return err
 	}
-	t.app.warn(done.Cautions(time.Now())...)
+	t.app.warn(slices.DeleteFunc(done.Cautions(time.Now()), func(text string) bool { return slices.Contains(warned, text) })...)
 	if done.Effect() == journal.EffectUnknown || done.Effect() == journal.EffectPartial {
 		fmt.Fprintln(t.app.Stderr, "before you do the work in another way, see the task's calls: "+commandLine("get", []string{c.ID}, t.flags()))
 	}

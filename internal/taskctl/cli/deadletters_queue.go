@@ -206,8 +206,8 @@ func (l *letters) act(ctx context.Context, args []string, pick operator.Pick, do
 				}
 			case !l.dryRun:
 				// The verdict "inert" means that a replay will probably fail again, so warn about it. Do not warn about
-				// a repair, which is the only action that sets pick.One.
-				if done == replayed && r.Verdict == deadletter.Inert && len(selection.IDs) > 0 && !pick.One {
+				// a repair, which is the only action that sets pick.One, or about a task that has started over.
+				if done == replayed && r.Verdict == deadletter.Inert && len(selection.IDs) > 0 && !pick.One && !r.CanStartOver() {
 					op.Warn("dead letter " + r.ID + " will probably fail again and return (verdict inert): " + plain(r.Why))
 				}
 				if done != "discarded" || !r.Compensation.NeedsCheck() {
@@ -248,6 +248,7 @@ type messageView struct {
 	Verdict     deadletter.Verdict `json:"verdict"`
 	Effect      string             `json:"effect,omitzero"`
 	Inherited   bool               `json:"inherited,omitzero"`
+	HoldsKey    bool               `json:"holdsKey,omitzero"` // in a list: its task keeps an exclusive key
 	Result      string             `json:"result,omitzero"`
 	Why         string             `json:"why"`
 	CanStillRun bool               `json:"canStillRun,omitzero"` // set after a discard, which does not stop the task
@@ -284,7 +285,7 @@ func (s *messageStream) addMessage(r operator.Result, result string) error {
 	v := viewOf(r.Message)
 	v.Result, v.RemainingSteps, v.CanStillRun = result, r.Remaining, strings.HasSuffix(result, "discarded") && r.CanStillRun()
 	if result == "" {
-		v.Preview = operator.Preview(r.Dead)
+		v.Preview, v.HoldsKey = operator.Preview(r.Dead), r.HoldsKey()
 	}
 	if r.Claim == nil {
 		v.Body = truncate(strings.ToValidUTF8(string(decoder.BodyText(r.Dead)), "\uFFFD"), 4096)
@@ -310,6 +311,9 @@ func (s *messageStream) addMessage(r operator.Result, result string) error {
 	}
 	if v.Result == "" && r.Inherited {
 		detail = "inherited: " + detail
+	}
+	if v.HoldsKey {
+		detail = "holds its exclusive key: " + detail
 	}
 	if len(r.Remaining) > 0 {
 		detail += "; remaining steps: " + strings.Join(r.Remaining, ", ")

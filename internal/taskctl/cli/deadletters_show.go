@@ -110,8 +110,7 @@ func (l *letters) showNamedMessage(ctx context.Context, args []string, bodyOnly 
 	}
 	if !bodyOnly {
 		source := l.claimSource()
-		situation := advice.OfLetter(m, source.Source)
-		situation.Family.Holder, _ = source.operator.HolderOf(ctx, m.Claim) // after an error, the description still names a holder
+		situation := advice.OfLetter(m, source.Source).With(source.readFamily(ctx, m.Claim))
 		defer l.app.printNext(namedTask{situation, m.ClaimID, source.flags}.steps())
 		return l.app.showMessage(m)
 	}

@@ -2,10 +2,64 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
+	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
 	"oneeffect/internal/operate/operator"
 )
+
+// listedHolders limits how many blocked keys of one source get a finding of their own.
+const listedHolders = 20
+
+// storeOperator returns an operator that reads the claims of a worker's source, and has no connection to Service Bus.
+func storeOperator(db *cosmos.Database, fleet registry.Fleet, s registry.Setup) *operator.Operator {
+	return &operator.Operator{Source: sourceOf(s), Consumer: s.Consumer, Fleet: fleet, Claims: db.Claims(), Records: db.Finder(), Timeout: requestTimeout}
+}
+
+// mayBeExclusive reports whether a worker may have an exclusive handler. A 0.7.0 worker registers only the format that one needs.
+func mayBeExclusive(r registry.Registration) bool {
+	return r.Standalone() && slices.ContainsFunc(r.Types, func(name string) bool { return r.Requires[name] >= message.Format7 })
+}
+
+// addBlockedKeys warns of each exclusive key that a task of the source keeps until an operator acts.
+func (d *deployment) addBlockedKeys(ctx context.Context, db *cosmos.Database, fleet registry.Fleet, source string) {
+	if !slices.ContainsFunc(fleet.Of(source), mayBeExclusive) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	op := storeOperator(db, fleet, fleet.Current(source)[0].Setup)
+	name, flags := "exclusive keys of "+plain(source), op.Source.Flags()
+	list := commandLine("dead-letters list", nil, flags) + " marks the holders"
+	blocked, err := op.BlockedKeys(ctx)
+	switch {
+	case err != nil:
+		d.findings = append(d.findings, finding{Check: name, State: stateUnknown, Detail: "not checked: whether one is blocked: " + plain(err.Error())})
+	case blocked.Incomplete:
+		d.warn(name, "the search reached its limit, and may have missed keys that older tasks block", list)
+	case len(blocked.Holders) == 0:
+		d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: "none is blocked"})
+	}
+	for _, h := range blocked.Holders[:min(len(blocked.Holders), listedHolders)] {
+		d.warnOfHolder(name, "a key is blocked", h, commandLine("get", []string{h.Claim}, flags)+" shows how")
+	}
+	if n := len(blocked.Holders); n > listedHolders {
+		d.warn(name, fmt.Sprintf("%d are blocked, of which %d are listed", n, listedHolders), list)
+	}
+}
+
+// warnOfHolder warns of what a holder causes that needs an operator. how leads to the holder's advice.
+func (d *deployment) warnOfHolder(name, effect string, h operator.Holder, how string) {
+	cause := h.String()
+	if h.Status != claim.StatusFailed.Name() {
+		cause += " but overdue,"
+	}
+	d.warn(name, plain(effect+", because "+cause+" and keeps it"), plain("check the downstream, then finish or cancel that holder; "+how))
+}
 
 // addBlockedSchedule warns if a schedule's last task lacks an exclusive key that a failed task keeps. The schedule then
 // starts its tasks, but none makes a call. It reports whether its finding is all there is to say about the schedule.
@@ -27,7 +81,6 @@ func (d *deployment) addBlockedSchedule(ctx context.Context, op *operator.Operat
 	case holder == nil || holder.Status != claim.StatusFailed.Name():
 		return false
 	}
-	d.warn(name, plain("its last task cannot get its exclusive key, because "+holder.String()+" and keeps it"),
-		plain("check the downstream, then replay, resolve or cancel that holder; taskctl get "+v.Last.Key+" prints the command that shows it"))
+	d.warnOfHolder(name, "its last task cannot get its exclusive key", *holder, "taskctl get "+v.Last.Key+" prints the command that shows it")
 	return v.Waiting == nil || v.Waiting.Reason == operator.ScheduleOverlaps
 }

@@ -3,10 +3,17 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/journal"
+	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
+	"oneeffect/internal/queue/decoder"
 	"oneeffect/internal/service/process"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/fixture/services"
@@ -71,5 +78,52 @@ func TestDoctor_AcceptsAScheduleThatWaitsForARunningHolder(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		s.expect("get "+blockingHolder, command.ExitOK, "holder & by-hand")
 		s.expect("doctor", command.ExitOK, "schedule nightly & holds")
+	})
+}
+
+func TestDoctor_NamesTheHolderOfABlockedKey(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startNightly(loseResponse)
+		time.Sleep(time.Minute)
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
+		time.Sleep(5 * time.Minute)
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & blocked & "+blockingHolder+" & FAILED & taskctl get")
+		s.expect("resolve "+blockingHolder+" --result-ref=1 --reason=found", command.ExitOK, "resolved")
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
+	})
+}
+
+// storeHolders registers an exclusive type as a 0.7.0 worker does, and stores n copies of a claim, each with its own key.
+func (s *shop) storeHolders(n int, c claim.Claim) {
+	db := s.OpenCosmos("worker")
+	setup := registry.Setup{Queue: "orders", Consumer: "orders", Format: "json", Types: []string{"pay"}, Requires: map[string]int{"pay": message.Format7}}
+	s.Must(db.Registrar(setup, "worker", "0.7.0").Renew(s.Context()))
+	for i := range n {
+		key := fmt.Sprint("payout-", i)
+		c.ID, c.TaskType, c.Run, c.Fence, c.TTL, c.Version = decoder.ClaimID("orders", "", key), "pay", 1, 1, 86400, 1
+		c.Origin, c.Exclusion.Key = &claim.Origin{Consumer: "orders", Key: key}, key
+		_, err := db.Claims().Record(c.ID).Create(s.Context(), c)
+		s.Must(err)
+	}
+}
+
+func TestDoctor_NamesAnOverdueHolder(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.storeHolders(1, claim.Claim{Status: claim.StatusInProgress, Released: true, NotBefore: time.Now()})
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
+		time.Sleep(claim.OverdueAfter + 2*time.Minute)
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & payout-0 & overdue")
+	})
+}
+
+func TestDoctor_LimitsItsSearchForBlockedKeys(t *testing.T) {
+	inShop(t, func(s *shop) {
+		c := claim.Claim{Status: claim.StatusFailed}
+		c.Failure = &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial}
+		s.storeHolders(1002, c)
+		got := s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & limit & dead-letters list")
+		if n := strings.Count(got.out, "payout-"); n != listedHolders {
+			s.t.Errorf("%d holders are listed, want %d:\n%s", n, listedHolders, got.out)
+		}
 	})
 }

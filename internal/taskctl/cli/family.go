@@ -14,9 +14,9 @@ import (
 	"oneeffect/internal/taskctl/command"
 )
 
-// readFamily reads the parent and children of a task, and the holder of its key, if it has any.
+// readFamily reads the parent and children of a task, and the holder of its key, if it has any. c may be nil.
 func (s claimSource) readFamily(ctx context.Context, c *claim.Claim) operator.Family {
-	if c.Parent == nil && c.Children.Total == 0 && !exclusive.LacksKey(c) {
+	if c == nil || c.Parent == nil && c.Children.Total == 0 && !exclusive.LacksKey(c) {
 		return operator.Family{}
 	}
 	op := operator.Operator{Source: s.operator.Source, Fleet: s.operator.Fleet, Consumer: c.Origin.Consumer, Claims: s.db.Claims(), Records: s.db.Finder()}

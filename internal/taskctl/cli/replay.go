@@ -189,6 +189,9 @@ func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() e
 		return nil, notReplayed{result, why}
 	}
 	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Payload: string(b.payload), IfMatch: e.etag}
+	if warning := e.status.Replay.Warning; warning != "" && !repairs {
+		a.warn("execution " + cmp.Or(e.Key, e.id) + ": " + warning)
+	}
 	if b.dryRun {
 		return nil, b.predict(ctx, e, o, row, repairs)
 	}

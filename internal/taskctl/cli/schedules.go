@@ -81,7 +81,7 @@ func (d *deployment) addSchedules(ctx context.Context, db *cosmos.Database, flee
 	if len(current) == 0 {
 		return
 	}
-	op := &operator.Operator{Source: sourceOf(current[0].Setup), Consumer: current[0].Consumer, Fleet: fleet, Claims: db.Claims(), Records: db.Finder(), Timeout: requestTimeout}
+	op := storeOperator(db, fleet, current[0].Setup)
 	views, err := op.Schedules(ctx, db.Schedules())
 	if err != nil {
 		d.findings = append(d.findings, finding{Check: plain(source), State: stateUnknown, Detail: "not checked: its schedules: " + plain(err.Error())})

@@ -93,9 +93,7 @@ func registeredTypes(fleet registry.Fleet) (names []string) {
 func storedType(name string, states typestate.States, fleet registry.Fleet) client.TaskType {
 	p := states.Pause(name)
 	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason, Breakers: api.BreakersOf(states, name), HeldTenants: states.HeldTenants(name)}
-	if warning := fleet.KeyWarning(p); warning != "" {
-		t.Warnings = append(t.Warnings, warning)
-	}
+	t.Warnings = fleet.PauseWarnings(p)
 	if !slices.Contains(registeredTypes(fleet), name) {
 		t.Warnings = append(t.Warnings, "no registered worker has a handler of this type: check the spelling and --cosmos-database")
 	}

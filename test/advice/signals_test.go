@@ -1,0 +1,134 @@
+package advice_test
+
+import (
+	"context"
+	"html"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/core/claim"
+	ops "oneeffect/internal/operate/operator"
+	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/queue/decoder"
+	"oneeffect/test/fixture/services"
+	"oneeffect/test/support/prose"
+)
+
+// then joins events into one.
+func then(events ...event) event {
+	return func(o *operator) {
+		for _, e := range events {
+			e(o)
+			time.Sleep(moment)
+		}
+	}
+}
+
+var (
+	signalledAndStale = then(exclusive(), deploy("=read @withdraw charge"), step("charge", rejects), placed, run("taskctl signal 7 withdraw VALUE"))
+	signalledLate     = event(func(o *operator) {
+		fails, signal := then(deploy("remind @withdraw"), step("remind", rejects)), run("taskctl signal 7 withdraw VALUE")
+		if o.source == orchestrator { // it rejects a signal for a failed execution, so the signal must overtake the failure
+			then(fails, workerStops, placed, signal, workerRuns)(o)
+		} else {
+			then(fails, placed, signal)(o)
+		}
+	})
+)
+
+// names checks that a text has the facts, as prose.Names reads them.
+func (o *operator) names(text, facts string) {
+	o.t.Helper()
+	if !prose.Names(html.UnescapeString(text), facts) {
+		o.t.Errorf("want %q in:\n%s", facts, text)
+	}
+}
+
+// A bulk replay does not start a task over that has received a signal, read or not (deadletter/O13).
+func TestSignals_BulkReplayLeavesASignalledTask(t *testing.T) {
+	unread := then(exclusive(), deploy("=read charge @withdraw"), step("charge", rejects), placed, run("taskctl signal 7 withdraw VALUE"))
+	for name, incident := range map[string]event{"read": signalledAndStale, "unread": unread} {
+		t.Run(name, func(t *testing.T) {
+			playing(t, story{incident, fixed}, func(o *operator) {
+				for _, selection := range []string{"--all", "--failure DownstreamRejected --verdict inert"} {
+					o.shows("taskctl dead-letters replay "+selection+" --new-key --reason fixed", "skipped 1", "signals")
+				}
+				time.Sleep(moment)
+				if o.shows("taskctl get 7", failed); o.effects() != "read" {
+					o.t.Errorf("got the effects %q, want only the first read", o.effects())
+				}
+				for _, one := range []string{"7 --dry-run", "--key 7 --dry-run", "7"} {
+					out := o.shows("taskctl dead-letters replay "+one+" --new-key --reason fixed", "replayed")
+					warning, _, _ := strings.Cut(out, "replayed")
+					o.names(warning, `warning & starts over & "withdraw"`)
+				}
+			})
+		})
+	}
+}
+
+func TestSignals_BulkCorrectionLeavesASignalledTask(t *testing.T) {
+	playing(t, story{signalledLate, orderTo("office"), fixed}, func(o *operator) {
+		o.shows("taskctl dead-letters replay --verdict '"+deadletter.PayloadConflict+"' --new-key --reason corrected", "skipped 1", "signals")
+		if time.Sleep(moment); o.effects() != "" {
+			o.t.Errorf("got the effects %q, want none", o.effects())
+		}
+	})
+}
+
+// A signal that arrives after the replay has read the claim is not forgotten either (deadletter/O13).
+func TestSignals_LaterSignalRejectsTheStartOver(t *testing.T) {
+	playing(t, story{exclusive(), deploy("=read charge @withdraw"), step("charge", rejects), placed, fixed}, func(o *operator) {
+		conns := services.Open(o.Fixture, "tool")
+		op := ops.Operator{Source: decoder.Source{Queue: "orders"}, Bus: conns.ServiceBus, Claims: conns.Cosmos.Claims(), Records: conns.Cosmos.Finder(), Timeout: time.Minute}
+		ctx, cancel := context.WithTimeout(o.Context(), time.Minute)
+		defer cancel()
+		letter, err := op.Get(ctx, "1")
+		o.Must(err)
+		replay, err := letter.ReplayIn(deadletter.Scope{}, deadletter.ReplayOptions{NewKey: true, Reason: "fixed"}, 0)
+		o.Must(err)
+		o.shows("taskctl signal 7 withdraw VALUE")
+		if err := letter.RecordRepair(ctx, op.Claims, time.Minute, replay); !prose.Names(errorText(err), "signal") {
+			o.t.Errorf("got %v, want a rejection because of the signal", err)
+		}
+		stored, err := op.Claim(ctx, taskTypes[0], orderKey)
+		if o.Must(err); stored.Claim.Status != claim.StatusFailed || stored.Claim.PendingRepair() != nil {
+			o.t.Errorf("the repair was recorded: %+v", stored.Claim)
+		}
+	})
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func TestSignals_UnreadOneIsNamedBeforeAReplay(t *testing.T) {
+	const facts = `"withdraw" & repeats & "remind" & starts over`
+	for _, from := range onBoth {
+		t.Run(from.name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, from, func(w *world) {
+				o := &operator{world: w}
+				signalledLate(o)
+				for _, line := range []string{
+					"get 7", "get 7 --output json", "find 7", "dead-letters show 7", "dead-letters replay 7 --dry-run",
+					"dead-letters replay --all --dry-run", "dead-letters replay --failure DownstreamRejected --dry-run",
+				} {
+					o.names(strings.ReplaceAll(o.shows("taskctl "+line), `\"`, `"`), facts)
+				}
+				source := map[source]string{queue: "orders"}[from]
+				o.names(o.request(o.pageOf(orderKey), nil), facts)
+				o.names(o.request("/dead-letters?source="+source, nil), facts)
+				o.names(o.request("/dead-letters/replay", url.Values{"source": {source}, "filter": {"{}"}}), facts)
+				if o.effects() != "" {
+					o.t.Errorf("got the effects %q, want none", o.effects())
+				}
+			})
+		})
+	}
+}
