@@ -20,8 +20,9 @@ import (
 // fails with a partial or unknown effect, the account may be half changed, so the task keeps the key. Replay, resolve
 // or cancel it to let the others run.
 //
-// Those others wait without using a try or a slot. One that has waited for its [WithDeadline], or 24 hours by default,
-// fails as DeadlinePassed and names the task that has the key.
+// Those others wait without using a try or a slot. One that has waited its [WithDeadline], or 24 hours by default, for
+// one holder fails as DeadlinePassed and names that holder. While the key keeps changing hands, it waits for 24 hours
+// in all, or for its longer deadline. A replay starts a new wait.
 //
 // If a workflow reads in a [ReadOnly] step and then fails without an effect, another task may change what it read. A
 // plain replay is therefore rejected. Start it again from its first step with "taskctl dead-letters replay KEY --queue

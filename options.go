@@ -135,7 +135,7 @@ const maxDeadline = message.TaskLifetime - 24*time.Hour
 //
 // On an existing queue, the deadline counts from when the message was first enqueued, or from the first attempt of a
 // replay, and is 21 days by default. With the orchestrator, it counts from when the execution was due or replayed, and
-// is 24 hours by default. The deadline also limits the wait for the key of [WithExclusive].
+// is 24 hours by default. The deadline also limits the wait for each holder of a [WithExclusive] key.
 //
 // Do not use the deadline to prevent a late effect. A task that arrives late still charges the customer if the API
 // works, so compare the time in the handler. Nor does the deadline cancel a running call, or extend the window of

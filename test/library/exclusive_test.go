@@ -2,6 +2,7 @@ package library_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +124,43 @@ func TestExclusive_WaiterFailsAtItsDeadline(t *testing.T) {
 		b.want("", claim.WaitSleeping, waits)
 		b.pass(10*time.Minute + nextPoll)
 		b.want("first second", done, done)
+	})
+}
+
+// A key that keeps changing hands fails no waiter (exclusive/X6).
+func TestExclusive_BacklogOutlastsTheDeadline(t *testing.T) {
+	inBranch(t, func(b *branch) {
+		b.open(perAccount, oneeffect.WithDeadline(10*time.Second))
+		for i := range 9 {
+			b.submit(fmt.Sprint(i+1), "a 4s")
+		}
+		b.pass(time.Minute)
+		b.want(strings.TrimSpace(strings.Repeat("4s ", 9)), slices.Repeat([]string{done}, 9)...)
+	})
+}
+
+// The claim of a scheduled waiter shows when its wait behind a new holder ends (exclusive/X6).
+func TestExclusive_NewHolderMovesTheEndOfTheWait(t *testing.T) {
+	inBranch(t, func(b *branch) {
+		b.open(perAccount, oneeffect.WithDeadline(time.Hour))
+		b.submit("1", "a sleep:30m")
+		b.submit("2", "a sleep:9h")
+		b.submit("3", "a sleep:9h")
+		b.pass(40 * time.Minute)
+		waiter := branchID("2")
+		if b.holder("a") == waiter {
+			waiter = branchID("3")
+		}
+		left := time.Until(b.read(waiter).Exclusion.Wait.Until)
+		if left < 49*time.Minute || left > 50*time.Minute+nextPoll {
+			b.t.Fatalf("the wait ends in %v, want an hour after the key changed hands", left)
+		}
+		if b.pass(left - time.Second); !b.read(waiter).Excluded() {
+			b.t.Fatal("the wait has ended early")
+		}
+		if b.pass(time.Minute); b.read(waiter).Status != claim.StatusFailed {
+			b.t.Error("the wait has not ended")
+		}
 	})
 }
 

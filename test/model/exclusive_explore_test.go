@@ -21,6 +21,7 @@ type keyScenario struct {
 	repairs     bool     // an operator may move A to the other account, and back
 	restarts    bool     // an operator may repair A with the same payload
 	plain       bool     // some workers lack the option for A
+	backlog     bool     // a waiter may be late in every way, and not only behind one holder
 	emptyKey    bool
 }
 
@@ -242,6 +243,9 @@ func (x *keySearch) expandMessages(r rival, t rivalState) {
 		if x.mayFail(r) {
 			start(possible, "at the deadline, a retry of", keyDelivery{task: r, account: d.account, retry: true, overdue: true})
 		}
+		for late := behindNewHolder; late <= justReplayed && x.backlog; late++ {
+			start(possible, backlogRetries[late], keyDelivery{task: r, account: d.account, retry: true, overdue: true, lateness: late})
+		}
 	case c == nil, c.Status == claim.StatusInProgress && (!c.held || t.aged):
 		start(needed, "a message of", d)
 	case c.Status == claim.StatusFailed:
@@ -425,6 +429,7 @@ func (s *keyMove) accessClaim(w *keyWorker, fault keyFault) keyResponse {
 		s.require(w.repair && w.replay && !w.acquired, restartUnasked)
 		t.read, t.outdated = false, false
 	}
+	s.checkWait(w.memory.keyDelivery, r.version)
 	s.setClaim(r.task, r.version, r.seizes)
 	if w.owns = w.owns || r.seizes; fault == losesResponse {
 		return keyResponse{err: message.ErrUnknown, applied: true}

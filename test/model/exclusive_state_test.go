@@ -59,7 +59,7 @@ func (x *keySearch) version(c claim.Claim) *claimVersion {
 	}
 	c.Run, c.KeyRun, c.Repairs, c.Resolutions, c.Starts, c.Pending.Retries, c.Pending.Failures = 1, 0, nil, nil, 0, 0, 0
 	c.Owner, c.Nonce, c.Fence, c.Attempts, c.Pending.Unrecorded = "", "", 2, []claim.Attempt{{}}, min(c.Pending.Unrecorded, 2)
-	c.NotBefore, c.Deadline, c.Pending.FirstCallAt = time.Time{}, at(9), at(0)
+	c.NotBefore, c.Deadline, c.Pending.FirstCallAt, c.Replays = time.Time{}, at(9), at(0), nil
 	key := fmt.Sprintf("%s %s, %s, key %.4q", c.Status, c.Effect(), c.Fingerprint, c.Exclusion.Key)
 	if step, _ := c.PendingStep(); !c.Finished() {
 		key += fmt.Sprintf(" %s at %q, unrecorded %d, wait %q %d", reasons, step.Name, c.Pending.Unrecorded, c.Exclusion.Wait.Holder, c.Exclusion.Wait.Run)

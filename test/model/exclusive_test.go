@@ -14,8 +14,9 @@ var (
 	aRead        = keyScenario{description: "a workflow that reads", steps: []string{stepRead, stepLast}, restarts: true}
 	aRepair      = keyScenario{description: "a repair to another key", steps: []string{stepOnce}, repairs: true, erases: true}
 	aDeployment  = keyScenario{description: "workers without the option", steps: []string{stepFirst, stepLast}, plain: true}
+	aBacklog     = keyScenario{description: "a key that changes hands", steps: []string{stepOnce}, backlog: true}
 	anEmptyKey   = keyScenario{description: "an empty key", steps: []string{stepLast}, emptyKey: true}
-	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, anEmptyKey}
+	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, aBacklog, anEmptyKey}
 )
 
 // Two tasks with one key never both may act, and both can always finish (exclusive/X1, X2, X3, X4, X5, X6, X7).
@@ -49,6 +50,7 @@ type keyMutant struct {
 	keepsOwnItem  bool    // a write that does not change the holder leaves the ETag
 	claimsLag     bool    // even on the primary replica
 	itemsLag      bool
+	takenAgo      time.Duration // if set, every item shows that its holder took the key this long ago
 }
 
 // freesIf makes a holder look completed under a condition.
@@ -108,6 +110,8 @@ var keyMutants = []keyMutant{
 			c.Pending.Unrecorded = 1
 		}
 	}},
+	{description: "a busy key looks blocked", scenario: aBacklog, want: waiterGivesUp, takenAgo: 2 * time.Hour},
+	{description: "a blocked key looks busy", scenario: aBacklog, want: waiterOutstays, takenAgo: time.Minute},
 	{description: "a holder forgets its attempts, as a waiter does", scenario: twoSteps, want: holderForgets, written: func(c *claim.Claim) {
 		if c.Released {
 			c.ForgetAttempts()

@@ -40,6 +40,7 @@ type keyDelivery struct {
 	plain    bool // the worker's handler lacks the option
 	retry    bool // the message is a scheduled retry, so a waiter first only reads
 	overdue  bool // a wait for the key has reached its deadline
+	lateness lateness
 	replay   bool
 	asserted bool
 	repair   bool
@@ -127,7 +128,7 @@ func (x *keySearch) after(n *keyNode, r keyResponse) *keyNode {
 	m, asked, past := n.memory, n.request, append(slices.Clip(n.past), r)
 	switch {
 	case asked.verb == writesClaim && asked.seizes && r.err == nil:
-		m.keyDelivery = keyDelivery{task: n.task, account: n.account, plain: n.plain, overdue: n.overdue && !m.tookItem}
+		m.keyDelivery = keyDelivery{task: n.task, account: n.account, plain: n.plain, overdue: n.overdue && !m.tookItem, lateness: n.lateness}
 		m.written, m.afterwards = asked.version, x.nextRequest(n.keyDelivery, past).String()
 	case asked.verb == writesItem && r.err == nil:
 		m.tookItem, m.overdue, m.afterwards = true, false, "taken;"
@@ -209,7 +210,7 @@ func (r *keyRecord) read(primary bool) (claim.Stored, error) {
 	}
 	if c := &s.Claim; response.owned {
 		c.Owner, c.Fence, c.Nonce, c.Attempts, c.Run = p.own.Owner, p.own.Fence, p.own.Nonce, p.own.Attempts, p.own.Run
-		c.Workflow, c.Waiting, c.Exclusion.Wait = p.own.Workflow, p.own.Waiting, p.own.Exclusion.Wait
+		c.Workflow, c.Waiting, c.Exclusion.Wait, c.Replays = p.own.Workflow, p.own.Waiting, p.own.Exclusion.Wait, p.own.Replays
 	}
 	return s, nil
 }
@@ -256,14 +257,13 @@ func (*keyRecord) Delete(context.Context, claim.ETag) error { panic("this search
 
 func accountOf(hash string) uint8 { return uint8(slices.Index(keyHashes, hash)) }
 
-// Read returns an item whose holder has had the key for long, so that no waiter is parked.
 func (p *keyProcess) Read(_ context.Context, key string, primary bool) (exclusive.Item, error) {
 	response, etag := p.ask(keyRequest{verb: readsItem, account: accountOf(key), primary: primary})
 	if response.err != nil || response.holder == noRival {
 		return exclusive.Item{}, response.err
 	}
 	p.itemETag = etag
-	return exclusive.Item{Holder: rivalNames[response.holder], ETag: etag}, nil
+	return exclusive.Item{Holder: rivalNames[response.holder], Since: p.takenAt(), ETag: etag}, nil
 }
 
 func (p *keyProcess) Write(_ context.Context, key string, item exclusive.Item) (claim.ETag, error) {
@@ -338,7 +338,7 @@ func (p *keyProcess) handler() *handler.Handler {
 
 func (p *keyProcess) decode(context.Context, delivery.Delivery) (worker.Task, error) {
 	end := at(0).Add(message.TaskLifetime)
-	t := worker.Task{Source: claim.ExistingQueue, Fingerprint: accounts[p.account], Origin: &claim.Origin{}, Task: message.Task{
+	t := worker.Task{Source: claim.ExistingQueue, Fingerprint: accounts[p.account], Origin: &claim.Origin{}, Replayed: p.replayRecord(), Task: message.Task{
 		ExecutionID: rivalNames[p.task], Type: "change", Deadline: end, NotAfter: end, Run: 1, Asserted: p.asserted,
 	}}
 	if p.replay {
@@ -356,11 +356,8 @@ func (p *keyProcess) deliver() {
 		Decode: p.decode, Claims: claims, ExclusiveKeys: &exclusive.Keys{Store: p, Claims: claims}, Handlers: map[string]*handler.Handler{"change": p.handler()},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
-	d := delivery.Delivery{Count: 2, LockedAt: at(0), Received: time.Now()}
-	if p.overdue {
-		d.LockedAt = at(2)
-	}
-	if d.OriginalEnqueuedAt = d.LockedAt; p.retry {
+	d := delivery.Delivery{Count: 2, LockedAt: p.now(), Received: time.Now()}
+	if d.OriginalEnqueuedAt = at(0); p.retry {
 		d.OriginalID = "original"
 	}
 	w.Handle(p.search.t.Context(), d)

@@ -125,6 +125,21 @@ var exclusiveMutants = []mutant{
 		"core/claim.TestExclusionWait_IsRefreshedAndEnded",
 	},
 	{
+		"X6", "a waiter's limit spans several holders", "core/exclusive/limit.go",
+		`message.Latest(wait.Since, held.Since)`, `wait.Since`,
+		keysModelTest,
+	},
+	{
+		"X6", "a backlog has no limit", "core/exclusive/limit.go",
+		`last.Before(end)`, `last.IsZero()`,
+		keysModelTest,
+	},
+	{
+		"X6", "the replay of an expired waiter continues its wait", "core/exclusive/limit.go",
+		`|| replayed ||`, `|| replayed && false ||`,
+		keysModelTest,
+	},
+	{
 		"X7", "a replay uses a stale read", "core/claim/replay.go",
 		`old.HasStaleRead()`, `false`,
 		keysModelTest,

@@ -75,6 +75,10 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `exclusive.KeepsKey(m.Claim) && m.CarriesTask()`, replacement: `false`,
 	}, "accounts"},
 	{mutant{
+		invariants: only + "PATIENT", description: "a task fails behind an exclusive key that changes hands", file: "core/exclusive/limit.go",
+		original: `message.Latest(wait.Since, held.Since)`, replacement: `wait.Since`,
+	}, "accounts"},
+	{mutant{
 		invariants: only + "CERTAIN", description: "a task that waits for its exclusive key is in doubt", file: "core/journal/journal.go",
 		original: `j.ForgetAttempts()
 		return`, replacement: `return`,

@@ -19,6 +19,7 @@ const (
 	checkFresh   = "FRESH"   // no other task calls between a read and a step that relies on it (exclusive/X7)
 	checkFreed   = "FREED"   // a task waits, or fails at its deadline, only behind a task that has its key (exclusive/X3)
 	checkCertain = "CERTAIN" // such a task has the effect "none" (exclusive/X6)
+	checkPatient = "PATIENT" // it fails only behind a holder that has had the key for its deadline (exclusive/X6)
 )
 
 // The counts of the feature: behind what a task has waited, and after what the next task has called.
@@ -30,6 +31,7 @@ const (
 	waitsForCancelled = "a task waits behind a cancelled holder"
 	waitsForErased    = "a task waits behind an erased holder"
 	failsBehindHolder = "a task fails at its deadline behind a holder"
+	outlastsDeadline  = "a task waits beyond its deadline behind a new holder"
 
 	followsCompleted   = "a key passes on from a completed task"
 	followsNone        = "a key passes on from a failure without an effect"
@@ -118,8 +120,12 @@ type changeClaim struct {
 
 	Exclusive struct {
 		Key  string
-		Wait struct{ Holder string }
+		Wait struct {
+			Holder       string
+			Since, Until time.Time
+		}
 	}
+	Attempts []struct{ At time.Time }
 	Children struct{ Open int }
 	Failure  struct{ Reason, Description string }
 }
@@ -241,8 +247,11 @@ func (s *simulation) checkKeyWait(old, next changeClaim, claims map[string][]cha
 				holder = id
 			}
 		}
+		s.checkPatience(next, claims[holder], claims[next.ID])
 	case !next.awaitsKey():
 		return
+	case s.change(name).Type == creditType && next.Exclusive.Wait.Until.Sub(next.Exclusive.Wait.Since) > creditDeadline:
+		s.count(outlastsDeadline)
 	}
 	s.expect(checkCertain, next.effect == "none", "%s has found its key held, and has the effect %s", name, next.effect)
 	// The attempt has read the holder's claim at some time between its own acquisition and this write.
@@ -258,5 +267,28 @@ func (s *simulation) checkKeyWait(old, next changeClaim, claims map[string][]cha
 	s.expect(checkFreed, why != "", "%s waits behind the claim %q, which does not have its key (%s)", name, holder, next.Failure.Description)
 	if why != "" {
 		s.count(why)
+	}
+}
+
+// checkPatience checks the failure of a waiter against the earliest time at which its holder can have taken the key: in
+// its first attempt that had not ended when a third task last called the account.
+func (s *simulation) checkPatience(failed changeClaim, holder, own []changeClaim) {
+	if len(holder) == 0 {
+		return // checkFreed reports that
+	}
+	name, lastCall := failed.Origin.Key, 0
+	acquired := own[slices.IndexFunc(own, func(v changeClaim) bool { return v.Fence == failed.Fence })]
+	for _, c := range stateOf[accountLedger](s).calls {
+		if c.Account == s.change(name).Account && c.Name != holder[0].Origin.Key && c.commits <= acquired.commits {
+			lastCall = c.commits
+		}
+	}
+	for _, v := range holder {
+		ended := slices.ContainsFunc(holder, func(u changeClaim) bool { return u.Fence == v.Fence && !u.held() && u.commits < lastCall })
+		if v.held() && !ended && len(v.Attempts) > 0 {
+			had := failed.at.Sub(v.Attempts[len(v.Attempts)-1].At)
+			s.expect(checkPatient, had > creditDeadline-cancelDelayError, "%s fails behind %s, which has had the key for at most %v", name, v.Origin.Key, had)
+			return
+		}
 	}
 }

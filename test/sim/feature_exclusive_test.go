@@ -32,6 +32,9 @@ const (
 	sendsChange = "a change to an account is sent"
 )
 
+// creditDeadline is shorter than some backlogs, and than many failures remain.
+const creditDeadline = time.Minute
+
 // The steps of the changes. A handler with one step uses stepPost.
 const stepRead, stepReserve, stepRelease, stepEntry, stepPost = "read", "reserve", "release", "entry", "post"
 
@@ -70,8 +73,8 @@ func init() {
 		name: accounts, chance: 0.07, steady: true, taskless: true, causes: azureFails, stage: stageFaults,
 		// The checks measure the replay delay in true time, and this feature's operator sends no lost message again.
 		excludes: []string{"server-clock-jumps", failover},
-		checks:   []string{checkApart, checkFresh, checkFreed, checkCertain},
-		counts:   slices.Concat([]string{sendsChange, failsBehindHolder, discardsHolder, restartsChange}, changeRemedies, keyWaits, keyHandovers),
+		checks:   []string{checkApart, checkFresh, checkFreed, checkCertain, checkPatient},
+		counts:   slices.Concat([]string{sendsChange, failsBehindHolder, outlastsDeadline, discardsHolder, restartsChange}, changeRemedies, keyWaits, keyHandovers),
 		generate: (*choice).planChanges,
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: accounts})
@@ -174,7 +177,7 @@ func (s *simulation) startTeller(r *running) {
 	code, key := tellerCode{s, r.id}, oneeffect.WithExclusive(func(p changePayload) string { return p.Account })
 	attempts := oneeffect.WithAttempts(callAttempts)
 	s.startConsumer(r, accounts, func(w *oneeffect.Worker) {
-		oneeffect.Handle(w, creditType, idempotentChange, code.call(stepPost, 0), key, attempts, oneeffect.WithDeadline(5*time.Minute))
+		oneeffect.Handle(w, creditType, idempotentChange, code.call(stepPost, 0), key, attempts, oneeffect.WithDeadline(creditDeadline))
 		oneeffect.Handle(w, debitType, oneeffect.AtMostOnce(), code.call(stepPost, 0), key)
 		transfer := oneeffect.HandleSteps[changePayload](w, transferType, key, attempts)
 		oneeffect.AddStep(transfer, stepReserve, idempotentChange, code.call(stepReserve, 0))

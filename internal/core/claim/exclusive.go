@@ -82,8 +82,8 @@ func (l *Lease) EndExclusionWait(ctx context.Context, deadline time.Time) error 
 }
 
 // RefreshExclusionWait rewrites a waiter's claim without acquiring it, if the key has another holder or the record is
-// ExclusionWaitRefresh old. c is a version of that claim.
-func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder string, now time.Time) error {
+// ExclusionWaitRefresh old. c is a version of that claim, and until is when its wait ends behind that holder.
+func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder string, now, until time.Time) error {
 	outdated := func(c *Claim) bool {
 		return c.Excluded() && (c.Exclusion.Wait.Holder != holder || now.Sub(c.Exclusion.Wait.At) >= ExclusionWaitRefresh)
 	}
@@ -95,8 +95,9 @@ func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder str
 			return Claim{}, false, nil
 		}
 		next := *current
-		next.Exclusion.Wait.Holder, next.Exclusion.Wait.At = holder, now
-		next.Waiting = new(next.exclude(next.Exclusion.Wait))
+		wait := next.Exclusion.Wait
+		wait.Holder, wait.At, wait.Until = holder, now, message.Latest(wait.Until, until)
+		next.Waiting = new(next.exclude(wait))
 		return next, true, nil
 	})
 	if err != nil {

@@ -143,7 +143,7 @@ func TestExclusionWait_IsRefreshedAndEnded(t *testing.T) {
 			writes bool
 		}{{"a", claim.ExclusionWaitRefresh - time.Second, false}, {"a", claim.ExclusionWaitRefresh, true}, {"b", claim.ExclusionWaitRefresh, true}} {
 			before := w.stored()
-			w.Must(m.RefreshExclusionWait(t.Context(), &before.Claim, test.holder, start.Add(test.after)))
+			w.Must(m.RefreshExclusionWait(t.Context(), &before.Claim, test.holder, start.Add(test.after), start.Add(time.Hour)))
 			if s := w.stored(); (s.ETag != before.ETag) != test.writes || !s.Claim.Excluded() || s.Claim.Exclusion.Wait.Holder != test.holder || s.Claim.Fence != 1 || s.Claim.InDoubt() {
 				t.Errorf("%+v: got %+v", test, s)
 			}
@@ -151,7 +151,7 @@ func TestExclusionWait_IsRefreshedAndEnded(t *testing.T) {
 
 		waiter := w.stored().Claim
 		lease = w.acquire(m, task(again))
-		w.Must(m.RefreshExclusionWait(t.Context(), &waiter, "c", start)) // from a delivery that has read the claim earlier
+		w.Must(m.RefreshExclusionWait(t.Context(), &waiter, "c", start, start)) // from a delivery that has read the claim earlier
 		if c := w.stored().Claim; c.InDoubt() || c.Exclusion.Wait.Holder != "b" {
 			t.Errorf("after the acquisition: %+v", c)
 		}

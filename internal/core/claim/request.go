@@ -53,7 +53,7 @@ type Replay struct {
 	Repair      *Repair // set if the message's payload may replace the claim's; the entry to add to Claim.Repairs
 	Body        []byte  // the message's body as it was received, for the comparison with Claim.NextRepair
 
-	Replayed *Replayed // set if an operator has replayed the message on an existing queue; only for display
+	Replayed *Replayed // set if an operator has replayed the message on an existing queue
 }
 
 // Handler is what the requesting worker's handler declares.

@@ -24,7 +24,8 @@
 //	X5  A claim keeps its key until a repair, even under a worker without the option. A claim that has run
 //	    without a key only settles its pending step before it takes one.
 //	X6  A task that finds its key with another has made no call with an unknown outcome. It spends no try.
-//	    Its wait ends at the handler's deadline, and fails the run.
+//	    It fails once it has waited for the handler's deadline behind one holder, or in all for the longer
+//	    of that deadline and a day. A replay starts a new wait.
 //	X7  A task that has freed its key never continues with the result of an earlier read-only step.
 //	    An operator's repair starts it again with an empty journal, even if the payload is unchanged.
 //	X8  A child takes no key if an ancestor has one, because the two could wait for each other.

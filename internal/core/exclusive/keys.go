@@ -13,7 +13,7 @@ import (
 // Item records which task took a key last.
 type Item struct {
 	Holder string     // the id of that task's claim
-	Since  time.Time  // when it took the key, by the clock of Service Bus; only sets how waiters wait
+	Since  time.Time  // when it took the key, by the clock of Service Bus; sets how, and how long, waiters wait
 	ETag   claim.ETag // empty if the key has no item
 }
 
@@ -41,10 +41,10 @@ const maxRounds = 8
 // Take returns the item of c's key. If that names c, this call has written it, and the attempt may run (X1). Otherwise it
 // names the task that has the key. The caller must have acquired c.
 func (k *Keys) Take(ctx context.Context, c *claim.Claim, now time.Time) (item Item, err error) {
-	// A task's first attempt usually finds no item, so it creates one without a read.
-	first := len(c.Attempts) == 1 && c.Round() == 1
+	// A task's first attempt usually finds no item, and so does a waiter that is woken. They create one without a read.
+	absent := len(c.Attempts) == 1 && c.Round() == 1 || now.Before(c.Exclusion.Wait.Until)
 	for round := range maxRounds {
-		item, err = k.take(ctx, c, now, round > 0 || !first)
+		item, err = k.take(ctx, c, now, round > 0 || !absent)
 		if err == nil || errors.Is(err, message.ErrRefused) || ctx.Err() != nil {
 			break
 		}

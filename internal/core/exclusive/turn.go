@@ -20,9 +20,10 @@ type Turn struct {
 	Keys     *Keys
 	Handler  *handler.Handler // nil if the worker has none for the task
 	Delivery *delivery.Delivery
+	Replayed *claim.Replayed // set if an operator has replayed the message
 	Attempt  Attempt
 
-	claimExists bool    // Await has read the claim
+	claimExists bool    // so a create would conflict
 	invalid     error   // why the handler has returned no key
 	settles     *string // the only step that may be called, because the task has called it without a key
 	item        Item    // set by Take; it names this task or the holder
@@ -57,15 +58,19 @@ func (t *Turn) Await(ctx context.Context) (s claim.State, err error) {
 	if !t.declared() || d.Fresh() || d.Expired() {
 		return s, nil
 	}
+	if d.Retries > 0 { // the message has stayed locked, usually because Leave has just seen the key free
+		t.claimExists = true
+		return s, nil
+	}
 	c, _ := t.Attempt.PreviewClaim(ctx)
 	t.claimExists = c != nil
-	if !c.Excluded() || !d.BrokerNow().Before(c.Exclusion.Wait.Until) {
+	if !c.Excluded() || !d.BrokerNow().Before(c.Exclusion.Wait.Until) || c.LacksReplay(t.Replayed) {
 		return s, nil
 	}
 	held, _ := t.Keys.Look(ctx, c.Exclusion.Key, c.ID)
 	if held.Holder != "" {
 		s.Kind, s.Claim = claim.Busy, *c
-		s.Wait, err = t.Keys.Wait(ctx, d, c, held)
+		s.Wait, err = t.Keys.Wait(ctx, d, c, held, t.waitEnd(c.Exclusion.Wait, held))
 	}
 	return s, err
 }
@@ -124,7 +129,7 @@ func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
 	}
 	t.item = item
 	if item.Holder != c.ID {
-		return t.yieldTo(item.Holder, &c)
+		return t.yieldTo(item, &c)
 	}
 	return proceed
 }
@@ -161,20 +166,6 @@ func rejectChild(c claim.Claim, ancestor string) journal.Decision {
 	return d
 }
 
-// yieldTo decides for a task whose key another task has: it waits, or fails at its deadline (X6).
-func (t *Turn) yieldTo(holder string, c *claim.Claim) journal.Decision {
-	wait, now, length := c.Exclusion.Wait, t.Delivery.BrokerNow(), t.Handler.DeadlineLength()
-	if wait.Run != c.Run {
-		wait = journal.ExclusionWait{Run: c.Run, Since: now, Until: now.Add(length)}
-	}
-	wait.Holder, wait.At, wait.Until = holder, now, t.Attempt.PausedDeadlines().Pause.Deadline(wait.Until, now, length)
-	if now.Before(wait.Until) {
-		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{ExclusionWait: &wait}}
-	}
-	return failWithoutKey(*c, message.DeadlinePassed, fmt.Sprintf("waited %v, and %s: let that task finish or cancel it, then replay this one",
-		now.Sub(wait.Since).Round(time.Second), claim.DescribeExclusionWait(holder)))
-}
-
 // failWithoutKey fails the run of a task that has not had its key, and so has no call with an unknown outcome.
 func failWithoutKey(c claim.Claim, reason, description string) journal.Decision {
 	c.ForgetAttempts()
@@ -193,7 +184,7 @@ func (t *Turn) Leave(ctx context.Context, s *claim.State) (watch delivery.Watch,
 	case t.item.Holder == s.Claim.ID:
 		err = t.Keys.Leave(context.WithoutCancel(ctx), s.Claim, t.item)
 	case s.Claim.Excluded():
-		s.Wait, err = t.Keys.Wait(ctx, t.Delivery, &s.Claim, t.item)
+		s.Wait, err = t.Keys.Wait(ctx, t.Delivery, &s.Claim, t.item, s.Claim.Exclusion.Wait.Until)
 		if s.Wait == 0 {
 			watch = atOnce{}
 		}

@@ -22,17 +22,17 @@ const (
 	shortestDelay, longestDelay = 8 * time.Second, 75 * time.Second
 )
 
-// Wait waits briefly for the key of c, a claim that waits for it. held is what Take or Look has just returned. Wait returns
-// zero if the key looks free, and otherwise the delay until the message's next delivery. That delay is valid after an
-// error too.
-func (k *Keys) Wait(ctx context.Context, d *delivery.Delivery, c *claim.Claim, held Item) (_ time.Duration, err error) {
+// Wait waits briefly for the key of c, a claim that waits for it. held is what Take or Look has just returned, and until is
+// when the wait ends behind that holder. Wait returns zero if the key looks free, and otherwise the delay until the
+// message's next delivery. That delay is valid after an error too.
+func (k *Keys) Wait(ctx context.Context, d *delivery.Delivery, c *claim.Claim, held Item, until time.Time) (_ time.Duration, err error) {
 	busy := d.BrokerNow().Sub(held.Since) < longestPark
 	if busy && k.park(ctx, d, c) {
 		return 0, nil
 	}
 	wait, now := c.Exclusion.Wait, d.BrokerNow()
 	if !busy || now.Sub(wait.At) >= claim.ExclusionWaitRefresh { // each holder of a busy key is not worth a write
-		err = k.Claims.RefreshExclusionWait(ctx, c, held.Holder, now)
+		err = k.Claims.RefreshExclusionWait(ctx, c, held.Holder, now, until)
 	}
 	delay := min(max(now.Sub(wait.Since)/3, shortestDelay), longestDelay)
 	delay += time.Duration(float64(delay) * (rand.Float64() - 0.5) * 0.4)

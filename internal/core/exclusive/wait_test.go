@@ -59,7 +59,7 @@ func (r *waitingRoom) wait(ctx context.Context, t *testing.T, age time.Duration)
 		defer r.limiter.Free(1)
 		slot.Enter()
 		defer slot.Exit()
-		delay, err := r.keys.Wait(ctx, d, c, r.held)
+		delay, err := r.keys.Wait(ctx, d, c, r.held, r.deadline)
 		if err != nil {
 			t.Error(err)
 		}

@@ -10,8 +10,8 @@ type ExclusionWait struct {
 	Holder string    `json:"holder"` // the id of the claim that had the key at the time At
 	At     time.Time `json:"at"`     // when this record was last written
 	Run    int       `json:"run"`    // the run that waits
-	Since  time.Time `json:"since"`  // when that run first found the key held
-	Until  time.Time `json:"until"`  // when the run fails, unless its type is paused
+	Since  time.Time `json:"since"`  // when that run, or its last replay, first found the key held
+	Until  time.Time `json:"until"`  // when the run fails, unless the key changes hands or its type is paused
 }
 
 // ForgetAttempts records that no attempt has called the pending step, because none has had the task's exclusive key

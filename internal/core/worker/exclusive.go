@@ -16,7 +16,7 @@ import (
 type exclusion struct{ *attempt }
 
 func (g exclusion) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
-	g.turn = exclusive.Turn{Keys: g.ExclusiveKeys, Handler: g.handler, Delivery: &g.delivery, Attempt: g.attempt}
+	g.turn = exclusive.Turn{Keys: g.ExclusiveKeys, Handler: g.handler, Delivery: &g.delivery, Replayed: g.task.Replayed, Attempt: g.attempt}
 	state, err := g.turn.Await(ctx)
 	g.warn(ctx, &state.Claim, err)
 	if state.Wait > 0 {
