@@ -155,7 +155,7 @@ func TestExclusive_NewHolderMovesTheEndOfTheWait(t *testing.T) {
 		if left < 49*time.Minute || left > 50*time.Minute+nextPoll {
 			b.t.Fatalf("the wait ends in %v, want an hour after the key changed hands", left)
 		}
-		if b.pass(left - time.Second); !b.read(waiter).Excluded() {
+		if b.pass(left - time.Second); b.read(waiter).Status != claim.StatusInProgress {
 			b.t.Fatal("the wait has ended early")
 		}
 		if b.pass(time.Minute); b.read(waiter).Status != claim.StatusFailed {

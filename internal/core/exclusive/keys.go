@@ -87,7 +87,7 @@ func (k *Keys) Leave(ctx context.Context, ended claim.Claim, item Item) error {
 	if !Free(key, &claim.Stored{Claim: ended}) {
 		return nil
 	}
-	defer k.lines.wakeFirst(key)
+	k.lines.wakeFirst(key) // the key is already free, so the waiter acquires its claim during the delete
 	ctx, cancel := context.WithTimeout(ctx, k.Claims.Timeout)
 	defer cancel()
 	err := k.Store.Delete(ctx, key, item.ETag)
