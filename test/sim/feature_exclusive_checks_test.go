@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/core/exclusive"
 )
 
 // The checks of the feature "accounts", which also uses checkOnce and checkEnds. They read the downstream's calls and
@@ -279,7 +280,7 @@ func (s *simulation) checkPatience(failed changeClaim, holder, own []changeClaim
 	name, lastCall := failed.Origin.Key, 0
 	acquired := own[slices.IndexFunc(own, func(v changeClaim) bool { return v.Fence == failed.Fence })]
 	for _, c := range stateOf[accountLedger](s).calls {
-		if c.Account == s.change(name).Account && c.Name != holder[0].Origin.Key && c.commits <= acquired.commits {
+		if exclusive.Hash(c.Account) == failed.Exclusive.Key && c.Name != holder[0].Origin.Key && c.commits <= acquired.commits {
 			lastCall = c.commits
 		}
 	}

@@ -58,7 +58,7 @@ func measureBusyKey(t *testing.T, table *measure.Table) {
 		tasks int
 		call  time.Duration
 		goal  measure.Goal
-	}{{100, usualCall, measure.AtMost(15)}, {20, 10 * time.Second, measure.Goal{}}} {
+	}{{100, usualCall, measure.AtMost(8.1)}, {20, 10 * time.Second, measure.Goal{}}} {
 		withAccounts(t, exclusive, func(s *accountSite) {
 			began, name := s.queue(load.tasks, change{Account: "busy", Call: load.call}), fmt.Sprintf("%d tasks of %v on one key: ", load.tasks, load.call)
 			table.Row(name+"time", "s", load.goal, "").Add(s.finish(load.tasks).Sub(began).Seconds())
