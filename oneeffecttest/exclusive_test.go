@@ -104,6 +104,19 @@ func TestExclusive_RejectionAfterAYAMLReadFreesTheKey(t *testing.T) {
 	})
 }
 
+func TestExclusive_DeadLetterHasTheErrorOfAYAMLKey(t *testing.T) {
+	t.Parallel()
+	yaml := onQueue
+	yaml.HandlersYAML = []byte(`[{type: yaml, request: {url: 'https://api.example/y'}, idempotency: {honoured: false}, limits: {exclusive: '.payload + 1'}}]`)
+	Run(t, Options{Register: exclusiveHandlers(0), Config: yaml, Downstream: &FakeAPI{}}, func(t *testing.T, s *System) {
+		s.Send(messagesOf("yaml")...)
+		s.Drain()
+		if dead := s.DeadLetters(); len(dead) != 1 || dead[0].Reason != "InvalidPayload" || !strings.Contains(dead[0].Description, "cannot add") {
+			t.Errorf("got the dead letters %+v", dead)
+		}
+	})
+}
+
 func exclusiveScenario(types string) crashTest {
 	return scenarioOf(exclusiveHandlers(time.Hour), func(s *Scenario, _ *FakeAPI) { s.Type, s.Config, s.Messages = "", onQueue, messagesOf(types) })
 }
