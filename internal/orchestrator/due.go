@@ -59,7 +59,7 @@ type passes struct {
 // have become due since the previous call of start. Those executions then need not wait for the long pass.
 func (p *passes) start() {
 	if p.yielded || len(p.open) > 0 {
-		for _, by := range []execution.DueBy{execution.DueBySchedule, execution.DueByWait, execution.DueByAge} {
+		for _, by := range []execution.DueBy{execution.DueByRunAt, execution.DueByWait, execution.DueByAge} {
 			p.open = slices.Insert(p.open, 0, pass{only: execution.NewlyDue{By: by}, since: p.startedAt})
 		}
 	}

@@ -36,7 +36,7 @@ func seedSleepers(c *apitest.Cluster, env *apitest.Env, prefix string, n int, d 
 func seedScheduled(c *apitest.Cluster, env *apitest.Env, prefix string, n int, d time.Duration) {
 	for i := range n {
 		e := execution.New(fmt.Sprint(prefix, i), "t", []byte("{}"), "sha256:00", time.Now().UTC())
-		c.Must(e.Schedule(time.Now().Add(d)))
+		c.Must(e.Delay(time.Now().Add(d)))
 		_, err := env.Store.Create(c.Context(), e)
 		c.Must(err)
 	}

@@ -127,7 +127,7 @@ func (req Submission) execution(traceParent string, maxMessage int) (execution.E
 	var none execution.Execution
 	e, entries, err := newExecution(req, time.Now().UTC())
 	if err == nil {
-		err = e.Schedule(req.RunAt)
+		err = e.Delay(req.RunAt)
 	}
 	if err != nil {
 		return none, nil, Rejection{InvalidTask, err.Error()}

@@ -302,7 +302,7 @@ func (p *familyProcess) deliver() {
 	}
 	w := &worker.Worker{
 		Decode: p.decode, Claims: p.manager(), Handlers: map[string]*handler.Handler{relativeNames[p.role(p.task)]: h},
-		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler), SendChildren: p.sendChildren,
+		KeyWindowMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler), SendChildren: p.sendChildren,
 		TypeStates: func(context.Context) (none typestate.States, _ error) { return none, nil },
 	}
 	d := delivery.Delivery{Count: 2, LockedAt: at(0), Received: time.Now()}

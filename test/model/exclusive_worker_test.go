@@ -354,7 +354,7 @@ func (p *keyProcess) deliver() {
 	claims := &claim.Manager{Store: p, Timeout: time.Second, Policy: keyPolicy}
 	w := &worker.Worker{
 		Decode: p.decode, Claims: claims, ExclusiveKeys: &exclusive.Keys{Store: p, Claims: claims}, Handlers: map[string]*handler.Handler{"change": p.handler()},
-		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+		KeyWindowMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	d := delivery.Delivery{Count: 2, LockedAt: p.now(), Received: time.Now()}
 	if d.OriginalEnqueuedAt = at(0); p.retry {

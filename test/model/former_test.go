@@ -277,8 +277,8 @@ func (p *formerProcess) deliverBody(subject, typeFrom string, body []byte) {
 	}
 	w := &worker.Worker{
 		Decode: consumer.Decode, Claims: &claim.Manager{Store: p, Timeout: time.Minute, Policy: flowPolicy},
-		Handlers:  map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
-		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+		Handlers:        map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
+		KeyWindowMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexBusinessKey: p.IndexBusinessKey,
 		RecordConsumption: p.RecordConsumption,
 	}

@@ -156,10 +156,10 @@ func (x *rerun) handle() {
 		}
 	}
 	w := &worker.Worker{
-		Decode:    func(context.Context, delivery.Delivery) (worker.Task, error) { return task, nil },
-		Claims:    &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy, Clock: x.clock},
-		Handlers:  map[string]*handler.Handler{"": h},
-		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+		Decode:          func(context.Context, delivery.Delivery) (worker.Task, error) { return task, nil },
+		Claims:          &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy, Clock: x.clock},
+		Handlers:        map[string]*handler.Handler{"": h},
+		KeyWindowMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 
 		StoreMessage:     func(context.Context, string, []byte, time.Duration) error { return nil },
 		IndexBusinessKey: func(context.Context, string, string, claim.BusinessKeyEntry, time.Duration) error { return nil },

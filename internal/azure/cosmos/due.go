@@ -30,7 +30,7 @@ func (s *ExecutionStore) Due(ctx context.Context, age time.Duration, only execut
 	case execution.DueByWait:
 		query += " AND c.idleUntil >= @oldest"
 		parameters = append(parameters, azcosmos.QueryParameter{Name: "@oldest", Value: storeclock.SecondsAgo(only.Within)})
-	case execution.DueBySchedule:
+	case execution.DueByRunAt:
 		query += " AND c.runAt >= @earliestRunAt"
 		parameters = append(parameters, azcosmos.QueryParameter{Name: "@earliestRunAt", Value: storeclock.TextAgo(age + only.Within)})
 	}

@@ -20,7 +20,7 @@ func TestDue_SameExecutionsWithAndWithoutTheIndexes(t *testing.T) {
 		}
 		schedule := func(id string, d time.Duration) {
 			e := execution.New(id, "t", []byte("{}"), "sha256:00", time.Now().UTC())
-			w.Must(e.Schedule(time.Now().Add(d)))
+			w.Must(e.Delay(time.Now().Add(d)))
 			_, err := store.Create(t.Context(), e)
 			w.Must(err)
 		}
@@ -56,7 +56,7 @@ func TestDue_SameExecutionsWithAndWithoutTheIndexes(t *testing.T) {
 			}
 			due(execution.DueByAge, "aged")
 			due(execution.DueByWait, "woken")
-			due(execution.DueBySchedule, "started")
+			due(execution.DueByRunAt, "started")
 			w.indexOnly("executions", "/kind/?", "/status/?", "/type/?", "/createdAt/?")
 		}
 	})

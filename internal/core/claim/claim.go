@@ -178,7 +178,7 @@ type Claim struct {
 	TTL int `json:"ttl"`
 	// Version is the document's schema version. It is 1 in every release, and is not the database's format version.
 	Version int `json:"v"`
-	// Unknown has the fields that this release does not know. Every write preserves them.
+	// Unknown has the fields that this release does not know. Every write but an erase preserves them.
 	Unknown jsontext.Value `json:",embed"`
 }
 

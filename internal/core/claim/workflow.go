@@ -11,17 +11,17 @@ import (
 // next write of the claim stores them. The result of one step and the start of the next therefore share a write (C16).
 
 // BeginStep makes a step of a workflow the pending one.
-func (c *Claim) BeginStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration, now time.Time) {
+func (c *Claim) BeginStep(step journal.Plan, window journal.KeyWindow, timeout time.Duration, now time.Time) {
 	c.Begin(step, now)
-	c.declare(key, timeout)
+	c.declare(window, timeout)
 }
 
 // ContinueStep records that the workflow function has reached the pending step again. The step's declaration may
 // have changed meanwhile: it may now have a lookup, or another key window.
-func (c *Claim) ContinueStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration) {
+func (c *Claim) ContinueStep(step journal.Plan, window journal.KeyWindow, timeout time.Duration) {
 	c.CaughtUp()
 	c.Plan = step
-	c.declare(key, timeout)
+	c.declare(window, timeout)
 }
 
 // Record appends an entry to a workflow's journal. It also resets the count of attempts that MaxStarts limits.

@@ -187,14 +187,14 @@ func OutboxEntry(executionID, messageID string, run int) Entry {
 	return Entry{ID: id, ExecutionID: executionID, Kind: KindOutbox, MessageID: messageID, Run: run}
 }
 
-// MaxSchedule is how far ahead an execution can be scheduled.
-const MaxSchedule = 366 * 24 * time.Hour
+// MaxDelay is how far ahead an execution can be scheduled.
+const MaxDelay = 366 * 24 * time.Hour
 
-// Schedule delays a new execution until runAt, and counts its deadline and notAfter from
+// Delay postpones a new execution until runAt, and counts its deadline and notAfter from
 // then. A time that has passed changes nothing.
-func (e *Execution) Schedule(runAt time.Time) error {
-	if runAt.After(e.CreatedAt.Add(MaxSchedule)) {
-		return fmt.Errorf("runAt %s is more than %d days ahead: submit the task closer to that time", runAt.Format(time.RFC3339), MaxSchedule/(24*time.Hour))
+func (e *Execution) Delay(runAt time.Time) error {
+	if runAt.After(e.CreatedAt.Add(MaxDelay)) {
+		return fmt.Errorf("runAt %s is more than %d days ahead: submit the task closer to that time", runAt.Format(time.RFC3339), MaxDelay/(24*time.Hour))
 	}
 	if runAt.After(e.CreatedAt) {
 		e.RunAt = runAt.UTC()

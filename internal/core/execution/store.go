@@ -115,9 +115,9 @@ type DueBy int
 
 // The values of DueBy. Each corresponds to a range query on one indexed path.
 const (
-	DueByAge      DueBy = iota + 1 // the execution has gone unchanged for long enough to check it
-	DueByWait                      // the execution's wait (IdleUntil) is over
-	DueBySchedule                  // the execution's scheduled start, runAt, is long enough ago to check it
+	DueByAge   DueBy = iota + 1 // the execution has gone unchanged for long enough to check it
+	DueByWait                   // the execution's wait (IdleUntil) is over
+	DueByRunAt                  // the execution's scheduled start, runAt, is long enough ago to check it
 )
 
 // Redispatched is a stored count of how often a task was resent, with the document's ETag and age.

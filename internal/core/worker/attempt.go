@@ -66,7 +66,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	a.keyWindow.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.HasKey() { // the whole call must fit into the key window
-			a.keyWindow.Margin = max(a.keyWindow.Margin, w.KeyMargin+step.Timeout)
+			a.keyWindow.Margin = max(a.keyWindow.Margin, w.KeyWindowMargin+step.Timeout)
 		}
 	}
 	return a

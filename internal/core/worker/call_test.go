@@ -180,7 +180,7 @@ func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) {
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestKeyWindow_SkipsLongerCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = b.KeyMargin + b.declared.Timeout
+		b.declared.KeyWindow = b.KeyWindowMargin + b.declared.Timeout
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != message.KeyWindowPassed || len(b.calls) > 0 {
 			t.Errorf("%s %s after %d calls, want it dead-lettered as %s after none", s.Action, s.Reason, len(b.calls), message.KeyWindowPassed)
 		}

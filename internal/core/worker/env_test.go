@@ -89,7 +89,7 @@ func (b *env) another(name string) *Worker {
 			b.published = append(b.published, m)
 			return nil
 		},
-		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
+		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyWindowMargin: 15 * time.Minute,
 		Log: slog.New(slog.DiscardHandler),
 	}
 }

@@ -47,7 +47,7 @@ func ExampleWorker_Handle() {
 			fmt.Println("publish", m.ID)
 			return nil
 		},
-		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
+		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyWindowMargin: 15 * time.Minute,
 		Log: slog.New(slog.DiscardHandler),
 	}
 

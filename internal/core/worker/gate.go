@@ -16,12 +16,13 @@ import (
 // To add one, declare a type that embeds *attempt, list it in attempt.gates, and put its fields into gateState.
 type gate interface {
 	// admit precedes the claim, so a delivery that it postpones is no attempt. later is that delivery's settlement.
+	// It must admit a message that is past its notAfter: only the claim shows whether that task has completed.
 	admit(ctx context.Context) (later delivery.Settlement, admitted bool)
 	// start follows the write that acquires the claim. It returns proceed, or a decision that is recorded instead of a
 	// run. It is repeated if a signal resumes the workflow within the attempt.
 	start(ctx context.Context) journal.Decision
 	// leave follows the attempt's last write, whose result is state or err, and returns the state to settle. It is also
-	// called if the gate has taken nothing.
+	// called if the gate has taken nothing, and with a zero state if any gate has postponed the delivery.
 	leave(ctx context.Context, state claim.State, err error) claim.State
 }
 

@@ -50,10 +50,10 @@ type Worker struct {
 	// an error. If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
-	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
-	PublishTimeout time.Duration // the total time allowed for publishing one event, including retries
-	CleanupTimeout time.Duration // limits two waits: for a cancelled handler, and for the write that clears callStarted
-	KeyMargin      time.Duration // safety margin at the end of a key window
+	BusyWait        time.Duration // how long a delivery waits for another worker's lease to expire
+	PublishTimeout  time.Duration // the total time allowed for publishing one event, including retries
+	CleanupTimeout  time.Duration // limits two waits: for a cancelled handler, and for the write that clears callStarted
+	KeyWindowMargin time.Duration // safety margin at the end of a key window
 
 	Log      *slog.Logger
 	Counters Counters // zero: nothing is counted

@@ -39,7 +39,7 @@ type flow struct {
 	undoing       string // why the compensations run: the workflow function's error, or ""
 }
 
-// proceed is the decision that lets the workflow function continue.
+// proceed is the decision that lets an attempt pass a gate, or a workflow function continue.
 var proceed = journal.Decision{Action: journal.Continue}
 
 // startWorkflow runs the workflow function until it first requests something, such as a step or a wait. That needs
@@ -162,7 +162,7 @@ func (f *flow) windowOf(step handler.Step) journal.KeyWindow {
 	if !step.HasKey() {
 		return journal.KeyWindow{}
 	}
-	return journal.KeyWindow{Length: step.KeyWindow, Margin: step.Timeout + min(f.KeyMargin, step.KeyWindow/4)}
+	return journal.KeyWindow{Length: step.KeyWindow, Margin: step.Timeout + min(f.KeyWindowMargin, step.KeyWindow/4)}
 }
 
 // invalid returns why a step or compensation cannot be part of the workflow, or "".

@@ -213,7 +213,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		},
 		TypeStates: s.conns.Cosmos.Types().States,
 
-		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
+		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyWindowMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}
