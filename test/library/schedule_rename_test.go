@@ -22,6 +22,7 @@ type version struct {
 	names, cron, zone string
 	missed            oneeffect.Missed
 	queue             string // empty for the usual one
+	unscheduled       string // another handler, or empty
 }
 
 func named(names string) version {
@@ -41,6 +42,9 @@ func (o *office) deploy(at string, v version) (stop func()) {
 			o.record(fmt.Sprint(name, t.Payload.Due.Sub(scheduleEpoch).Minutes()))
 			return 0, nil
 		}, oneeffect.WithSchedule(v.cron, v.zone, v.missed))
+	}
+	if v.unscheduled != "" {
+		oneeffect.Handle(w, v.unscheduled, oneeffect.AtMostOnce(), func(context.Context, oneeffect.Task[oneeffect.Occurrence]) (int, error) { return 0, nil })
 	}
 	stop = o.Go(w.Run)
 	o.pass(300 * time.Millisecond)
@@ -125,6 +129,21 @@ func TestScheduleRename_SecondAttemptRepeatsNoTime(t *testing.T) {
 		o.runs("1m40s", "3m20s", named("a"))
 		o.runs("3m30s", "4m20s", named("b"))
 		o.wantCalls("a1 a2 a3 b4")
+	})
+}
+
+// The first attempt fails while the old worker keeps running, as in a rolling deployment (schedule/T7).
+func TestScheduleRename_AbandonedAttemptRepeatsNoTime(t *testing.T) {
+	inOffice(t, func(o *office) {
+		b := named("b")
+		b.unscheduled = "a"
+		stop := o.deploy("0s", named("a"))
+		o.runs("1m20s", "1m30s", b)
+		o.until("3m20s")
+		stop()
+		o.runs("3m30s", "4m20s", b)
+		o.wantCalls("a1 a2 a3 b4")
+		o.wantRenamed("b", 0, keyAt("a", 2), keyAt("a", 3))
 	})
 }
 

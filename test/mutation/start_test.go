@@ -68,6 +68,11 @@ var startMutants = []mutant{
 		"../test/library.TestScheduleRename_IsNotInferredForAnOlderSchedule",
 	},
 	{
+		"T7", "the second attempt at an abandoned rename repeats the times in between", "core/schedule/rename.go",
+		`slices.Contains(r.Handlers, other)`, `false`,
+		"../test/library.TestScheduleRename_AbandonedAttemptRepeatsNoTime",
+	},
+	{
 		"T7", "a time that is not missed is skipped", "core/schedule/rename.go",
 		`if !r.punctual ||`, `if true ||`,
 		"../test/library.TestScheduleRename_PunctualTimeAlwaysRuns",

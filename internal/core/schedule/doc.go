@@ -19,4 +19,5 @@
 //	T6  Another consumer takes the item only if no live worker of the item's consumer has the schedule.
 //	T7  A missed time is skipped if it has started under another name: that of a schedule of the same consumer,
 //	    expression and zone, which this worker lacks, and which came in this one's place after this one's last time.
+//	    If this one has had no time yet, it is enough that this worker still has the other's handler.
 package schedule

@@ -83,7 +83,9 @@ func (r *Runner) findRenames(ctx context.Context) (map[string]time.Time, error) 
 		since := message.Latest(firstRegistered(other, item.Item, deployments), item.TookOver[r.Type])
 		at, known := tookOver[other]
 		coversMissed := known && r.times.Next(at).After(r.item.Now)
-		if since.After(r.item.lastTime()) && !coversMissed {
+		// An attempt at a rename that was given up before its first time has left an item, but no other schedule in its place.
+		retried := r.item.Last.Due.IsZero() && slices.Contains(r.Handlers, other)
+		if (since.After(r.item.lastTime()) || retried) && !coversMissed {
 			tookOver[other] = r.item.Now
 		}
 	}

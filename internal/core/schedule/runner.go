@@ -58,6 +58,7 @@ type Runner struct {
 	// ClaimID returns the id that Start returns.
 	ClaimID   func(taskType, key string) string
 	Schedules map[string]message.Schedule // all of this worker's, by type
+	Handlers  []string                    // the types that this worker can run
 	Log       *slog.Logger                // has the attribute "type"
 
 	item     Stored

@@ -35,7 +35,7 @@ func (s *Service) runSchedules(ctx context.Context) (stop func()) {
 			Type: name, Own: schedule.Owner{Consumer: setup.Consumer, Schedule: own}, Store: db.Schedules(), Format: db.RequireFormat,
 			Claims: &claim.Manager{Store: db.Claims(), Timeout: operatorTimeout}, Pauses: db.Types().Pauses, Start: s.startOccurrence,
 			ClaimID: func(taskType, key string) string { return operator.OccurrenceID(setup, taskType, key) }, Schedules: setup.Schedules,
-			Log: s.deps.Log.With(slog.String("type", name)),
+			Handlers: setup.Types, Log: s.deps.Log.With(slog.String("type", name)),
 		}
 		running.Go(func() { runner.Run(ctx) })
 	}
