@@ -63,6 +63,11 @@ type ScheduledTask struct {
 	Status string    `json:"status,omitzero"` // absent until then, and once its claim has expired
 }
 
+// Unfinished reports whether the task exists, and has neither completed nor been cancelled.
+func (t ScheduledTask) Unfinished() bool {
+	return t.Status == claim.StatusFailed.Name() || t.Status == claim.StatusInProgress.Name()
+}
+
 // ScheduleWait is why a schedule starts no task.
 type ScheduleWait struct {
 	Reason      string `json:"reason"`
@@ -173,6 +178,7 @@ type scheduleState struct {
 	live     []schedule.Owner
 	previous *claim.Stored // the task of item.Last, or nil
 	notRun   []time.Time
+	renamed  []ScheduledTask
 	served   time.Time // when the oldest live worker with the schedule started
 }
 
@@ -193,6 +199,9 @@ func (o *Operator) readSchedule(ctx context.Context, store schedule.Store, s *sc
 	}
 	if err == nil {
 		s.notRun, err = o.skippedWithoutTask(ctx, s.taskType, s.item)
+	}
+	if err == nil {
+		s.renamed, err = o.renamedTasks(ctx, s.item)
 	}
 	s.served = s.item.Now
 	for _, r := range o.Fleet.Current(o.Source.Entity()) {
@@ -225,22 +234,38 @@ func (o *Operator) skippedWithoutTask(ctx context.Context, taskType string, item
 	return times, nil
 }
 
+// renamedTasks returns the tasks that another name has started for the times that the schedule has recently skipped.
+func (o *Operator) renamedTasks(ctx context.Context, item schedule.Stored) (tasks []ScheduledTask, _ error) {
+	setup, _ := o.WorkflowSetup()
+	setup.Consumer = item.Consumer
+	for _, skip := range item.Renamed {
+		if item.Now.Sub(skip.At) > schedule.MaxLate {
+			continue
+		}
+		task := ScheduledTask{Key: skip.Key, Due: skip.Due, Claim: OccurrenceID(setup, strings.TrimSuffix(skip.Key, schedule.Key("", skip.Due)), skip.Key)}
+		c, err := o.manager().ReadPrimary(ctx, task.Claim)
+		if err != nil {
+			return nil, err
+		}
+		if c != nil {
+			task.Status = c.Status.Name()
+		}
+		tasks = append(tasks, task)
+	}
+	return tasks, nil
+}
+
 func (s *scheduleState) view() ScheduleView {
 	item := s.item
 	v := ScheduleView{
 		Type: s.taskType, Cron: item.Cron, Zone: item.Zone, Policy: item.Missed,
-		Next: s.times.Next(message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun,
+		Next: s.times.Next(message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun, Renamed: s.renamed,
 	}
 	if last := item.Last; !last.Due.IsZero() {
 		v.Last = &ScheduledTask{Key: schedule.Key(s.taskType, last.Due), Due: last.Due, Claim: last.Claim}
 	}
 	if s.previous != nil {
 		v.Last.Status = s.previous.Claim.Status.Name()
-	}
-	for _, skip := range item.Renamed {
-		if item.Now.Sub(skip.At) <= schedule.MaxLate {
-			v.Renamed = append(v.Renamed, ScheduledTask{Key: skip.Key, Due: skip.Due})
-		}
 	}
 	if item.Last.Unrecorded() {
 		v.Missed, v.FirstMissed = 1, item.Last.Due

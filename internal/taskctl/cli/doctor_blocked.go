@@ -81,6 +81,6 @@ func (d *deployment) addBlockedSchedule(ctx context.Context, op *operator.Operat
 	case holder == nil || holder.Status != claim.StatusFailed.Name():
 		return false
 	}
-	d.warnOfHolder(name, "its last task cannot get its exclusive key", *holder, "taskctl get "+v.Last.Key+" prints the command that shows it")
+	d.warnOfHolder(name, "its last task cannot get its exclusive key", *holder, commandLine("get", []string{v.Last.Key}, op.Source.Flags())+" prints the command that shows it")
 	return v.Waiting == nil || v.Waiting.Reason == operator.ScheduleOverlaps
 }

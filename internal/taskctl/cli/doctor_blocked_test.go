@@ -48,7 +48,7 @@ func TestDoctor_NamesTheFailedHolderThatBlocksASchedule(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.startNightly(loseResponse)
 		time.Sleep(11 * time.Minute)
-		if got := s.expect("doctor", command.ExitOK, blockedFinding+" & taskctl get nightly@2000-01-01T00:10:00Z"); got.names("schedule nightly & holds") {
+		if got := s.expect("doctor", command.ExitOK, blockedFinding+" & taskctl get 'nightly@2000-01-01T00:10:00Z' --queue orders"); got.names("schedule nightly & holds") {
 			s.t.Errorf("the schedule is also healthy:\n%s", got.out)
 		}
 		time.Sleep(5 * time.Minute) // the next time now waits for the waiter

@@ -127,8 +127,36 @@ func TestSchedules_ShowTheTaskOfARenamedSchedule(t *testing.T) {
 					t.Errorf("a command would run the time again:\n%+v", shown)
 				}
 				s.expect("schedules -o json", command.ExitOK, `"missed": 0 | "skipped": 1 | "renamed" | "key": "approve@2000-01-01T00:10:00Z"`)
+				s.expect("signal approve@2000-01-01T00:10:00Z approval {} --message-type=approve", command.ExitOK, "accepted")
+				time.Sleep(time.Second)
 				s.expect("doctor", command.ExitOK, "schedule ship & holds")
 				s.expectCalls(1)
+			})
+		})
+	}
+}
+
+// A failing job is why a rename is rolled back. Its time is skipped all the same, so an operator must finish its task.
+func TestSchedules_WarnOfAnUnfinishedTaskOfARenamedSchedule(t *testing.T) {
+	for name, typing := range messageTypings {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				for _, handler := range []int{0, 1} { // the second waits for a signal
+					stop := s.startWorker(typing, everyFiveMinutes(handler, message.MissedAll))
+					time.Sleep(6 * time.Minute)
+					stop()
+				}
+				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
+				const key = "approve@2000-01-01T00:10:00Z"
+				s.expect("schedules", command.ExitOK, "RUNNING & taskctl get '"+key+"' --queue orders")
+				s.expect("doctor", command.ExitOK, "schedule ship & warning & RUNNING & taskctl get '"+key+"' --queue orders")
+				s.expect("get "+key, command.ExitOK, "RUNNING")
+
+				s.expect("cancel "+key+" --reason=r", command.ExitOK, "CANCELLED")
+				s.expect("doctor", command.ExitOK, "schedule ship & holds")
+				s.expectCalls(1)
+				s.expect("start ship@2000-01-01T00:10:00Z ship --wait", command.ExitOK, "COMPLETED")
+				s.expectCalls(2)
 			})
 		})
 	}
