@@ -18,7 +18,7 @@ import (
 )
 
 // A script is the payload of a task in a branch: an account, and then what the task does. Each action is "read", "signal",
-// "sleep:DURATION", "undo:ORDER", "child:TYPE", "continue:ACTION", "keyed:ORDER", or an order of brood.act for a call without a key.
+// "sleep:DURATION", "undo:ORDER", "child:TYPE", "continue:ACTION", "keyed:ORDER", "look:ORDER" (read-only), or an order of brood.act for a call without a key.
 type script string
 
 func (s script) account() string {
@@ -81,6 +81,8 @@ func (b *branch) play(wf *oneeffect.Workflow[script]) (_ string, err error) {
 			continue
 		case "read":
 			idempotency = oneeffect.ReadOnly()
+		case "look":
+			idempotency, action = oneeffect.ReadOnly(), argument
 		case "keyed":
 			idempotency, action = idempotent, argument
 		}

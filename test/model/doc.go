@@ -240,14 +240,16 @@
 //
 // This search runs worker.Worker.Handle for two tasks with one key, and interleaves their requests. Task B has one step.
 // Task A has two steps, starts an operation, or is a workflow that reads first. In three more scenarios, A is repaired to
-// another key and back, also reaches workers without the option, or has an empty key. A may be rejected or reach the
+// another key and back, also reaches workers without the option, or has an empty key. In others, it passes its read to
+// Continue, or any of its messages may have expired. A may be rejected or reach the
 // deadline of its wait. An operator may replay, assert, resolve, cancel or erase it any number of times, the last three
-// with claim.Manager. In every state (exclusive/X1 to X7):
+// with claim.Manager. In every state (exclusive/X1 to X7, X9 and X10):
 //
 //   - No task calls while the other has called and is unfinished, or has failed with a partial or unknown effect.
 //   - No task calls while a call or an operation of the other may still act, even after a cancel or an erase.
 //   - A worker with the option calls at most one step of a claim without a key in each attempt, and none if the key is empty.
 //   - No task continues from a read that the other task has outdated.
+//   - A task that has done nothing has no key once its expired message is dead-lettered, and no erase blocks a free key.
 //   - A claim never denies a call that its task has made, and a waiter is never in doubt.
 //   - A waiter fails if and only if it has waited its limit for one holder, or a day in all since its last replay. Time
 //     is not part of a state: in one scenario, each late delivery also comes behind a new holder, after a day, and as a replay.
@@ -264,7 +266,7 @@
 // Two deliveries run at once. With -deep, one search allows two faults, one lets B fail too, and one has three deliveries.
 // A delivery is atomic until it has acquired the claim, and so is a call with the write of its outcome.
 // A call ends within the replay delay, and so does an operation once its task is cancelled, or if no claim records it.
-// The search omits children, compensations, expired messages and the lines in which waiters are parked.
+// The search omits children, compensations and the lines in which waiters are parked.
 //
 // `make model` explores more than `go test` does.
 package model

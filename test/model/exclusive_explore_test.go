@@ -23,6 +23,7 @@ type keyScenario struct {
 	plain       bool     // some workers lack the option for A
 	backlog     bool     // a waiter may be late in every way, and not only behind one holder
 	emptyKey    bool
+	expires     bool // a message of A may have expired
 }
 
 // keyLimits are the limits of one search.
@@ -236,6 +237,9 @@ func (x *keySearch) expandMessages(r rival, t rivalState) {
 	if c != nil {
 		d.account = uint8(slices.Index(accounts, c.Fingerprint))
 	}
+	if x.expires && r == rivalA && (c == nil || c.Status == claim.StatusInProgress && (!c.held || t.aged)) {
+		start(possible, "an expired message of", keyDelivery{task: r, account: d.account, lapsed: true})
+	}
 	switch {
 	case c != nil && c.Excluded():
 		start(possible, "a duplicate of", d)
@@ -297,6 +301,7 @@ func (x *keySearch) expandTask(r rival, t rivalState) {
 			if t := &s.tasks[r]; action == resolvesRival {
 				t.doubtful, t.inFlight, t.operating = false, false, false
 			}
+			s.require(action != erasesRival || !looksFree(c, t.aged) || looksFree(v, false), eraseBlocksAgain)
 			s.setClaim(r, v, !v.held)
 		})
 	}
@@ -383,6 +388,8 @@ func (x *keySearch) respond(s *keyMove, i int, fault keyFault) {
 	case asked.calls():
 		s.require(!x.emptyKey || w.task != rivalA, keylessCall)
 		response, nextFault = s.call(w, fault), faultsAfterCall[fault]
+	case asked.verb == deadLettersExpired:
+		s.require(!s.tasks[w.task].claim.blocksForNothing(), expiredKeepsKey)
 	case fault == isRefused:
 	case asked.verb == readsClaim || asked.verb == writesClaim:
 		response = s.accessClaim(w, fault)
@@ -405,6 +412,9 @@ func (x *keySearch) respond(s *keyMove, i int, fault keyFault) {
 // acquired the claim, because the write's condition detects any change in between. It is also so when it reads its
 // own claim back, writes what a call or such a read has returned, or has lost the claim that it writes.
 func (w *keyWorker) continuesAtOnce(previous keyRequest) bool {
+	if w.request.verb == deadLettersExpired || w.freesExpiredKey() {
+		return w.request.verb == deadLettersExpired
+	}
 	readsOwn := func(r keyRequest) bool { return r.verb == readsClaim && r.task == w.task }
 	return !w.acquired || readsOwn(w.request) || w.request.verb == writesClaim && (previous.calls() || readsOwn(previous) || !w.owns)
 }

@@ -60,13 +60,14 @@ func (x *keySearch) version(c claim.Claim) *claimVersion {
 	c.Run, c.KeyRun, c.Repairs, c.Resolutions, c.Starts, c.Pending.Retries, c.Pending.Failures = 1, 0, nil, nil, 0, 0, 0
 	c.Owner, c.Nonce, c.Fence, c.Attempts, c.Pending.Unrecorded = "", "", 2, []claim.Attempt{{}}, min(c.Pending.Unrecorded, 2)
 	c.NotBefore, c.Deadline, c.Pending.FirstCallAt, c.Replays = time.Time{}, at(9), at(0), nil
+	c.Rounds.Ended = min(c.Rounds.Ended, 1)
 	key := fmt.Sprintf("%s %s, %s, key %.4q", c.Status, c.Effect(), c.Fingerprint, c.Exclusion.Key)
 	if step, _ := c.PendingStep(); !c.Finished() {
 		key += fmt.Sprintf(" %s at %q, unrecorded %d, wait %q %d", reasons, step.Name, c.Pending.Unrecorded, c.Exclusion.Wait.Holder, c.Exclusion.Wait.Run)
 		key += flags(c.Pending.CallStarted, "started") + flags(c.CancelRequested, "cancelling") + flags(c.Exclusion.Stale, "stale") + flags(c.HasRead(), "read")
 		key += flags(c.ProvenRun < 0 && (x.repairs || x.restarts), "unproven") + flags(c.Workflow != nil && c.Workflow.Replayed, "replayed")
 		if c.Workflow != nil {
-			key += fmt.Sprint(", entries ", len(c.Workflow.Entries))
+			key += fmt.Sprint(", entries ", len(c.Workflow.Entries)) + flags(c.Rounds.Payload != "", "continued") + flags(c.Rounds.Ended > 0, "a later round")
 		}
 	}
 	key += flags(c.Pending.Accepted != nil, "accepted") + flags(c.Erasure != nil, "erased") + flags(c.Cancellation != nil && c.Cancellation.IdleSeconds > 0, "idle")
@@ -204,7 +205,7 @@ func (s *keyMove) setClaim(r rival, v *claimVersion, seized bool) {
 	switch {
 	case v.Finished():
 		t.rivalTruth = rivalTruth{keyed: t.keyed, doubtful: t.doubtful, inFlight: t.inFlight, operating: t.operating}
-	case v.Status == claim.StatusFailed && !t.changed && !t.doubtful:
+	case (v.Status == claim.StatusFailed || v.Exclusion.Key == "") && !t.changed && !t.doubtful:
 		t.hasKey = false
 	}
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -16,10 +17,10 @@ var (
 	aDeployment  = keyScenario{description: "workers without the option", steps: []string{stepFirst, stepLast}, plain: true}
 	aBacklog     = keyScenario{description: "a key that changes hands", steps: []string{stepOnce}, backlog: true}
 	anEmptyKey   = keyScenario{description: "an empty key", steps: []string{stepLast}, emptyKey: true}
-	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, aBacklog, anEmptyKey}
+	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, aBacklog, anEmptyKey, aContinue, anExpiry, aReadAndExpiry}
 )
 
-// Two tasks with one key never both may act, and both can always finish (exclusive/X1, X2, X3, X4, X5, X6, X7).
+// Two tasks with one key never both may act, and both can always finish (exclusive/X1, X2, X3, X4, X5, X6, X7, X9, X10).
 func TestExclusive_HoldsInEveryInterleaving(t *testing.T) {
 	limits := []keyLimits{{workers: 2, faults: 1}}
 	if *deep {
@@ -130,7 +131,7 @@ var keyMutants = []keyMutant{
 }
 
 func TestExclusive_SearchCatchesMutants(t *testing.T) {
-	for _, mu := range keyMutants {
+	for _, mu := range slices.Concat(keyMutants, holderMutants) {
 		t.Run(mu.description, func(t *testing.T) {
 			_, violation, trace := exploreKeys(t, mu.scenario, mu, keyLimits{workers: 2, faults: 1})
 			if t.Log(trace); violation != mu.want {

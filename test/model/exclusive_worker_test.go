@@ -41,6 +41,7 @@ type keyDelivery struct {
 	retry    bool // the message is a scheduled retry, so a waiter first only reads
 	overdue  bool // a wait for the key has reached its deadline
 	lateness lateness
+	lapsed   bool // the message has expired
 	replay   bool
 	asserted bool
 	repair   bool
@@ -57,6 +58,7 @@ const (
 	deletesItem
 	callsStep
 	pollsStep
+	deadLettersExpired
 )
 
 // keyRequest is a worker's request, without its ETag and other unique values.
@@ -75,7 +77,7 @@ type keyRequest struct {
 func (r keyRequest) calls() bool { return r.verb == callsStep || r.verb == pollsStep }
 
 func (r keyRequest) String() string {
-	verb := [...]string{"ends", "reads the claim of", "writes the claim of", "reads the item of", "writes the item of", "deletes the item of", "calls", "polls"}[r.verb]
+	verb := [...]string{"ends", "reads the claim of", "writes the claim of", "reads the item of", "writes the item of", "deletes the item of", "calls", "polls", "dead-letters an expired message for"}[r.verb]
 	switch r.verb {
 	case readsClaim:
 		return verb + " " + rivalNames[r.task]
@@ -128,8 +130,10 @@ func (x *keySearch) after(n *keyNode, r keyResponse) *keyNode {
 	m, asked, past := n.memory, n.request, append(slices.Clip(n.past), r)
 	switch {
 	case asked.verb == writesClaim && asked.seizes && r.err == nil:
-		m.keyDelivery = keyDelivery{task: n.task, account: n.account, plain: n.plain, overdue: n.overdue && !m.tookItem, lateness: n.lateness}
+		m.keyDelivery = keyDelivery{task: n.task, account: n.account, plain: n.plain, lapsed: n.lapsed, overdue: n.overdue && !m.tookItem, lateness: n.lateness}
 		m.written, m.afterwards = asked.version, x.nextRequest(n.keyDelivery, past).String()
+	case n.freesExpiredKey() && r.err != nil && !errors.Is(r.err, message.ErrRefused): // each round of the update is like the second
+		m.afterwards = "another update;"
 	case asked.verb == writesItem && r.err == nil:
 		m.tookItem, m.overdue, m.afterwards = true, false, "taken;"
 	case asked.verb == writesItem && !errors.Is(r.err, message.ErrRefused): // each round of Take is like the second
@@ -287,6 +291,8 @@ const (
 	stepLast  = "last"
 	stepOnce  = "once"
 	stepAsync = "async" // may be accepted as an operation
+
+	stepContinue = "continue" // not a step: the workflow starts its next round with the steps that follow
 )
 
 func (p *keyProcess) step(name string) handler.Step {
@@ -316,9 +322,9 @@ func (p *keyProcess) handler() *handler.Handler {
 		h.Steps = append(h.Steps, p.step(name))
 	}
 	if steps := h.Steps; names[0] == stepRead {
-		h.Steps, h.Workflow = nil, func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
-			for _, step := range steps {
-				if rejection := ask(handler.Request{Kind: handler.AskStep, Step: step}).Rejection; rejection != nil {
+		h.Steps, h.Workflow = nil, func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
+			for _, step := range stepsOfRound(steps, c) {
+				if rejection := ask(requestFor(step)).Rejection; rejection != nil {
 					return handler.Outcome{}, rejection
 				}
 			}
@@ -360,7 +366,12 @@ func (p *keyProcess) deliver() {
 	if d.OriginalEnqueuedAt = at(0); p.retry {
 		d.OriginalID = "original"
 	}
-	w.Handle(p.search.t.Context(), d)
+	if p.lapsed {
+		d.ExpiresAt = d.LockedAt
+	}
+	if w.Handle(p.search.t.Context(), d).Reason == message.MessageExpired {
+		p.ask(keyRequest{verb: deadLettersExpired, account: p.account})
+	}
 	if p.answered < len(p.past) {
 		p.search.t.Errorf("the worker is not deterministic: it made %d requests, and now %d", len(p.past), p.answered)
 	}

@@ -15,7 +15,7 @@ type queueRules struct {
 	stopped      func(*claim.Claim) bool // whether a cancel that leaves this claim reports success
 	discard      func(*claim.Claim, time.Duration, int64, claim.Policy) (claim.Claim, bool)
 	chooseRepair func(*claim.Claim, time.Duration, int, []byte) (claim.Claim, bool, error)
-	erase        func(claim.Claim, claim.Erasure) (claim.Claim, bool, error)
+	erase        func(claim.Claim, time.Duration, claim.Erasure) (claim.Claim, bool, error)
 	// signalled may alter the claim that Operator.Signal has left. If it returns false, the signal is rejected.
 	signalled func(old, next *claim.Claim) bool
 	started   func(*startCall) // may replace the claim that Operator.Start has left
@@ -65,8 +65,8 @@ func discarding(alter func(*claim.Claim)) func(*queueRules) {
 // erasing returns a mutant in which alter changes the claim that an erase writes.
 func erasing(alter func(old, next *claim.Claim)) func(*queueRules) {
 	return func(r *queueRules) {
-		r.erase = func(c claim.Claim, by claim.Erasure) (claim.Claim, bool, error) {
-			next, write, err := claim.Erase(c, by)
+		r.erase = func(c claim.Claim, age time.Duration, by claim.Erasure) (claim.Claim, bool, error) {
+			next, write, err := claim.Erase(c, age, by)
 			alter(&c, &next)
 			return next, write, err
 		}

@@ -236,8 +236,8 @@ func (m *queueModel) erase(s queueState) {
 		next, write, err := claim.StopForErase(*c, age, claim.Erasure{}, "operator", flowPolicy)
 		return next, write, verdict(err)
 	}, func(t *queueState, result string) { t.cancelled = t.cancelled || result == accepted })
-	m.step(s, "an erase removes the data", func(c *claim.Claim, _ time.Duration) (claim.Claim, bool, string) {
-		next, write, err := m.rules.erase(*c, claim.Erasure{})
+	m.step(s, "an erase removes the data", func(c *claim.Claim, age time.Duration) (claim.Claim, bool, string) {
+		next, write, err := m.rules.erase(*c, age, claim.Erasure{})
 		return next, write, verdict(err)
 	}, func(t *queueState, result string) {
 		t.cancelled = t.cancelled || result == accepted

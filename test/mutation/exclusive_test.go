@@ -70,22 +70,22 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"X3", "a cancel frees the key at once", "core/exclusive/rules.go",
-		`CancelDelay(holder) <= 0`, `true`,
+		`c.CancelDelay(holder.Age) <= 0`, `true`,
 		freeTest,
 	},
 	{
-		"X3", "an operation ends while its claim is idle", "core/exclusive/rules.go",
+		"X3", "an operation ends while its claim is idle", "core/claim/exclusive.go",
 		`|| c.Pending.Accepted != nil`, ``,
 		delayTest,
 	},
 	{
-		"X3", "a cancel overlooks open children", "core/exclusive/rules.go",
+		"X3", "a cancel overlooks open children", "core/claim/exclusive.go",
 		`c.Children.Open > 0 ||`, ``,
 		delayTest,
 	},
 	{
 		"X3", "an erase removes the key", "core/claim/erase.go",
-		`Exclusion{Key: c.Exclusion.Key}`, `Exclusion{}`,
+		`c.erasedExclusion(age)`, `Exclusion{}`,
 		keysModelTest,
 	},
 	{
@@ -153,6 +153,31 @@ var exclusiveMutants = []mutant{
 		"X7", "a step is resolved after a stale read", "core/claim/resolve.go",
 		`case current.HasStaleRead():`, `case false:`,
 		"core/claim.TestResolve_RefusesOneStepAfterAStaleRead",
+	},
+	{
+		"X7", "a read that is passed to Continue is forgotten", "core/journal/exclusive.go",
+		`j.Rounds.Payload != "" || `, ``,
+		keysModelTest,
+	},
+	{
+		"X9", "an expired holder keeps its key", "core/worker/settle.go",
+		`a.Claims.FreeExpiredKey(ctx, &state.Claim)`, `nil`,
+		keysModelTest,
+	},
+	{
+		"X9", "an expired holder frees its key after a read", "core/claim/exclusive.go",
+		` && !c.HasFinishedStep()`, ``,
+		keysModelTest,
+	},
+	{
+		"X9", "an expiry clears the key of a claim that has changed meanwhile", "core/claim/exclusive.go",
+		`if !current.canStartAfresh() {`, `if current == nil {`,
+		"core/claim.TestFreeExpiredKey_OnlyBeforeTheTaskHasStarted",
+	},
+	{
+		"X10", "an erase keeps a key that was free", "core/claim/exclusive.go",
+		`c.CancelDelay(age) <= 0`, `false`,
+		keysModelTest,
 	},
 	{
 		"X8", "a child takes a key below an ancestor's", "core/exclusive/turn.go",

@@ -32,8 +32,9 @@ func StopForErase(current Claim, age time.Duration, e Erasure, owner string, p P
 }
 
 // Erase decides on the second write of an erase, which removes the data of a completed or cancelled task (C35). It
-// copies only the fields that are known to have none, so a new field is erased unless it is added here.
-func Erase(c Claim, e Erasure) (next Claim, write bool, err error) {
+// copies only the fields that are known to have none, so a new field is erased unless it is added here. age is the time
+// since the claim's last write.
+func Erase(c Claim, age time.Duration, e Erasure) (next Claim, write bool, err error) {
 	switch {
 	case c.Status != StatusCompleted && c.Status != StatusCancelled:
 		return c, false, ErrUnfinished
@@ -43,7 +44,7 @@ func Erase(c Claim, e Erasure) (next Claim, write bool, err error) {
 	next = Claim{
 		ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Status: c.Status, Run: c.Run,
 		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, LeaseSeconds: c.LeaseSeconds, CallSeconds: c.CallSeconds,
-		TTL: c.TTL, Version: c.Version, Erasure: &e, Exclusion: Exclusion{Key: c.Exclusion.Key},
+		TTL: c.TTL, Version: c.Version, Erasure: &e, Exclusion: c.erasedExclusion(age),
 		Children: Children{Total: c.Children.Total, Open: c.Children.Open, Succession: c.Children.Succession}, // so that a repeat stops and erases them
 	}
 	if p := c.Parent; p != nil {
@@ -88,11 +89,11 @@ func (m *Manager) Erase(ctx context.Context, id string, e Erasure) (Claim, error
 		_, err = m.Store.Record(id).DeleteAttachments(ctx, &c)
 	}
 	if err == nil {
-		c, err = m.updatePrimary(ctx, id, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+		c, err = m.updatePrimary(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
 			if current == nil {
 				return Claim{}, false, message.ErrNotFound
 			}
-			return Erase(*current, e)
+			return Erase(*current, age, e)
 		})
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ func TestErase_RetainsOnlyWhatADuplicateNeeds(t *testing.T) {
 		var c Claim
 		decodeErr := json.Unmarshal([]byte(`{`+data+`,"status":`+state+`}`), &c)
 		c, _, stopErr := StopForErase(c, 0, Erasure{}, "operator", Policy{})
-		c, write, eraseErr := Erase(c, Erasure{By: "first"})
+		c, write, eraseErr := Erase(c, 0, Erasure{By: "first"})
 		text, err := json.Marshal(c.ForStorage())
 		if err := errors.Join(decodeErr, stopErr, eraseErr, err, json.Unmarshal(text, &c), c.check()); err != nil {
 			t.Fatal(state, err)
@@ -34,7 +34,7 @@ func TestErase_RetainsOnlyWhatADuplicateNeeds(t *testing.T) {
 		if !write || strings.Contains(string(text), "ADA") || !c.Stopped() || c.Effect() != effect || c.TTL != 99 || c.Fingerprint != "new" || c.Repairs[0].Fingerprint != "old" || c.Replays[0].By != "bo" {
 			t.Errorf("%s becomes %s", state, text)
 		}
-		if _, write, err := Erase(c, Erasure{By: "second"}); write || err != nil {
+		if _, write, err := Erase(c, 0, Erasure{By: "second"}); write || err != nil {
 			t.Errorf("%s: a repeat writes, or fails with %v", state, err)
 		}
 	}

@@ -21,7 +21,7 @@ type Exclusion struct {
 const ExclusionWaitRefresh = 10 * time.Minute
 
 // ErrStaleRead explains why a task with HasStaleRead does not continue.
-var ErrStaleRead = errors.New("it freed its exclusive key when it failed, so another task may have changed what its read-only steps have read")
+var ErrStaleRead = errors.New("it freed its exclusive key when it failed, so another task may have changed what it has read or passed to Continue")
 
 // beginAttempt records that the new holder may call, unless the task waits for its key: then it makes no call before
 // EndExclusionWait (exclusive/X6). A claim without a key gets the request's, once the calls that were made without it are
@@ -57,8 +57,61 @@ func (c *Claim) HalfDone() bool {
 	return c.Status == StatusFailed && c.Effect() != journal.EffectNone && c.Effect() != journal.EffectCompensated
 }
 
-// HasStaleRead reports whether the task has freed its exclusive key since a read-only step. A later run would act on that
-// step's recorded result, which another task may have outdated (exclusive/X7). c may be nil.
+// CancelDelay returns how much longer a cancelled holder keeps its key, because something that it has started may
+// still act. idle is the time since the claim's last write. The result is not positive if nothing may.
+func (c *Claim) CancelDelay(idle time.Duration) time.Duration {
+	// Unlike a call, these act without a write to the claim. An erased claim does not show whether it had an operation.
+	actsAlone := c.Children.Open > 0 || c.Pending.Accepted != nil || c.Erasure != nil
+	if c.Effect() != journal.EffectUnknown && c.Children.Open == 0 {
+		return 0
+	}
+	if c.Cancellation != nil && !actsAlone {
+		idle += time.Duration(c.Cancellation.IdleSeconds) * time.Second
+	}
+	return c.ReplayDelay(DefaultReplayDelay) - idle
+}
+
+// erasedExclusion returns what an erase retains. Its write restarts CancelDelay, so it removes a key that is already
+// free (exclusive/X10).
+func (c *Claim) erasedExclusion(age time.Duration) Exclusion {
+	if c.CancelDelay(age) <= 0 {
+		return Exclusion{}
+	}
+	return Exclusion{Key: c.Exclusion.Key}
+}
+
+// canStartAfresh reports whether the task has a key, and could give it up and start like a new task. c may be nil.
+func (c *Claim) canStartAfresh() bool {
+	return c != nil && c.Exclusion.Key != "" && c.Unstarted() && c.Children.Open == 0 && !c.HasFinishedStep()
+}
+
+// FreeExpiredKey clears the key and the wait of a task whose message is about to be dead-lettered for its expiry, unless the
+// task has started (exclusive/X9). beginAttempt gives it a key again. c is a version of the claim.
+func (m *Manager) FreeExpiredKey(ctx context.Context, c *Claim) error {
+	if !c.canStartAfresh() {
+		return nil
+	}
+	// A lagging replica could show the claim as held, just after this delivery has released it.
+	_, err := m.updatePrimary(ctx, c.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+		if !current.canStartAfresh() {
+			return Claim{}, false, nil
+		}
+		next := *current
+		if next.Excluded() {
+			next.Waiting = nil
+		}
+		next.Exclusion = Exclusion{}
+		next.ForgetAttempts() // so that no later attempt runs without a key to settle one
+		return next, true, nil
+	})
+	if err != nil {
+		return fmt.Errorf("free the exclusive key of expired task %s: %w", c.ID, err)
+	}
+	return nil
+}
+
+// HasStaleRead reports whether the task has freed its exclusive key since a read-only step or a Continue. A later run would
+// act on the recorded value, which another task may have outdated (exclusive/X7). c may be nil.
 func (c *Claim) HasStaleRead() bool {
 	return c != nil && (c.Exclusion.Stale || c.Exclusion.Key != "" && c.Status == StatusFailed && !c.HalfDone() && c.HasRead())
 }

@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/exclusive"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -21,6 +22,11 @@ func waitsForKey(c *claim.Claim) {
 func hasRead(c *claim.Claim) {
 	c.Workflow = &journal.Workflow{Entries: []journal.Entry{{Name: "balance", Kind: journal.KindRead}}}
 	c.Plan = journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}}, Idempotent: true, Workflow: true}
+}
+
+func hasContinued(c *claim.Claim) {
+	hasRead(c)
+	c.Continue("7", time.Now())
 }
 
 // A claim gets its key once it has no unsettled call, and keeps it until a repair (exclusive/X5).
@@ -64,6 +70,7 @@ func TestClaim_ReportsItsExclusiveKey(t *testing.T) {
 		{name: "a failed waiter with an earlier effect", claim: held(waitsForKey, with(journal.EffectPartial))},
 		{name: "no effect", claim: held(withExclusiveKey, failed)},
 		{name: "no effect after a read", claim: held(withExclusiveKey, hasRead, failed), stale: true},
+		{name: "no effect after Continue", claim: held(withExclusiveKey, hasContinued, failed), stale: true},
 		{name: "compensated after a read", claim: held(withExclusiveKey, hasRead, with(journal.EffectCompensated)), stale: true},
 		{name: "partial after a read", claim: held(withExclusiveKey, hasRead, with(journal.EffectPartial)), blocks: true},
 		{name: "unknown", claim: held(withExclusiveKey, with(journal.EffectUnknown)), blocks: true},
@@ -161,4 +168,41 @@ func TestExclusionWait_IsRefreshedAndEnded(t *testing.T) {
 			t.Errorf("after the wait: %+v", c)
 		}
 	})
+}
+
+// An expiry clears the key of a task that has done nothing, and the next attempt has it again (exclusive/X9).
+func TestFreeExpiredKey_OnlyBeforeTheTaskHasStarted(t *testing.T) {
+	notCalled := func(c *claim.Claim) { c.Release(journal.Pause{NothingApplied: true}) }
+	for name, test := range map[string]struct {
+		stored *claim.Claim
+		freed  bool
+	}{
+		"no call":             {held(withExclusiveKey, notCalled), true},
+		"a waiter":            {held(waitsForKey), true},
+		"held by a worker":    {held(withExclusiveKey, func(c *claim.Claim) { c.ForgetAttempts() }), false},
+		"a call in doubt":     {held(withExclusiveKey, func(c *claim.Claim) { c.Release(journal.Pause{}) }), false},
+		"an operation":        {held(withExclusiveKey, func(c *claim.Claim) { c.Release(journal.Pause{Accepted: &journal.Operation{}}) }), false},
+		"a read":              {held(withExclusiveKey, hasRead, notCalled), false},
+		"a rejected step":     {held(withExclusiveKey, hasRead, func(c *claim.Claim) { c.ReplaceNewest(journal.Entry{Rejection: &handler.Rejection{}}) }, notCalled), false},
+		"an earlier round":    {held(withExclusiveKey, hasContinued, notCalled), false},
+		"an unfinished child": {held(withExclusiveKey, notCalled, func(c *claim.Claim) { c.Children.Open = 1 }), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEnv(t, func(t *testing.T, w *env) {
+				m, outdated := w.manager("worker"), held(withExclusiveKey, notCalled)
+				_, err := m.Store.Record(test.stored.ID).Create(t.Context(), *test.stored)
+				w.Must(err)
+				w.Must(m.FreeExpiredKey(t.Context(), outdated))
+				s, err := m.StoredOnPrimary(t.Context(), test.stored.ID)
+				w.Must(err)
+				if exclusive.Free("old", s) != test.freed || s.Claim.Excluded() {
+					t.Fatalf("got %+v, want it freed: %t", s.Claim, test.freed)
+				}
+				next, state, _ := claim.Acquire(&s.Claim, 0, request(bringsKey), "owner", policy)
+				if test.freed && (state.Kind != claim.Acquired || next.Exclusion != claim.Exclusion{Key: "new"} || !next.InDoubt()) {
+					t.Errorf("the next attempt is %s with %+v, want the key and a record that it may call", state.Kind, next)
+				}
+			})
+		})
+	}
 }

@@ -21,12 +21,16 @@
 //	    may still act. Any other claim frees the key, as does one that is missing or has another key.
 //	X4  An attempt deletes the item only after its own write has freed the key, and only the version that
 //	    it has written.
-//	X5  A claim keeps its key until a repair, even under a worker without the option. A claim that has run
-//	    without a key only settles its pending step before it takes one.
+//	X5  A claim keeps its key until a repair or an expiry, even under a worker without the option. A claim that
+//	    has run without a key only settles its pending step before it takes one.
 //	X6  A task that finds its key with another has made no call with an unknown outcome. It spends no try.
 //	    It fails once it has waited for the handler's deadline behind one holder, or in all for the longer
 //	    of that deadline and a day. A replay starts a new wait.
-//	X7  A task that has freed its key never continues with the result of an earlier read-only step.
+//	X7  A task that has freed its key never continues with the result of an earlier read-only step, or
+//	    with the payload of an earlier Continue.
 //	    An operator's repair starts it again with an empty journal, even if the payload is unchanged.
 //	X8  A child takes no key if an ancestor has one, because the two could wait for each other.
+//	X9  Before a worker dead-letters an expired message, it clears the claim's key, if no worker holds the
+//	    claim, its effect is none and it has finished no step. The task then starts like a new one.
+//	X10 An erase never blocks a key that is free.
 package exclusive

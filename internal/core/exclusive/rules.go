@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/core/journal"
 )
 
 // Hash returns the form in which a key is stored. Stored claims depend on this function: never change its result.
@@ -27,7 +26,7 @@ func Free(key string, holder *claim.Stored) bool {
 	case claim.StatusFailed:
 		return !c.HalfDone()
 	case claim.StatusCancelled:
-		return CancelDelay(holder) <= 0
+		return c.CancelDelay(holder.Age) <= 0
 	default:
 		return false
 	}
@@ -48,25 +47,10 @@ func BlocksKey(c *claim.Claim) bool {
 // LacksKey reports whether the task waits for its key, or has failed during that wait. c may be nil.
 func LacksKey(c *claim.Claim) bool { return c != nil && !c.Stopped() && c.Exclusion.Wait.Holder != "" }
 
-// Lingers is CancelDelay for any claim. It returns zero unless the task is cancelled, and had its key then.
+// Lingers is claim.Claim.CancelDelay for any claim. It returns zero unless the task is cancelled, and had its key then.
 func Lingers(stored *claim.Stored) time.Duration {
 	if c := &stored.Claim; c.Status != claim.StatusCancelled || c.Exclusion.Key == "" || c.Exclusion.Wait.Holder != "" {
 		return 0
 	}
-	return CancelDelay(stored)
-}
-
-// CancelDelay returns how much longer a cancelled holder keeps its key, because something that it has started may
-// still act. The result is not positive if nothing may.
-func CancelDelay(holder *claim.Stored) time.Duration {
-	c, idle := &holder.Claim, holder.Age
-	// Unlike a call, these act without a write to the claim. An erased claim does not show whether it had an operation.
-	actsAlone := c.Children.Open > 0 || c.Pending.Accepted != nil || c.Erasure != nil
-	if c.Effect() != journal.EffectUnknown && c.Children.Open == 0 {
-		return 0
-	}
-	if c.Cancellation != nil && !actsAlone {
-		idle += time.Duration(c.Cancellation.IdleSeconds) * time.Second
-	}
-	return c.ReplayDelay(claim.DefaultReplayDelay) - idle
+	return stored.Claim.CancelDelay(stored.Age)
 }

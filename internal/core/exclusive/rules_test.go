@@ -46,7 +46,11 @@ func polling(s *claim.Stored)    { s.Claim.Pending.Accepted = &journal.Operation
 func openChild(s *claim.Stored)  { s.Claim.Children.Open = 1 }
 func longCall(s *claim.Stored)   { s.Claim.CallSeconds = 600 }
 func anotherKey(s *claim.Stored) { s.Claim.Exclusion.Key = "another" }
-func erased(s *claim.Stored)     { s.Claim, _, _ = claim.Erase(s.Claim, claim.Erasure{}) }
+
+func erased(s *claim.Stored) {
+	s.Claim, _, _ = claim.Erase(s.Claim, s.Age, claim.Erasure{})
+	s.Age = 0
+}
 
 // The holder's claim alone decides whether its key is free (exclusive/X3).
 func TestFree_FollowsTheHoldersClaim(t *testing.T) {
@@ -101,8 +105,29 @@ func TestCancelDelay_CoversWhatMayStillAct(t *testing.T) {
 		{"an erased parent", holder(released, openChild, cancelled(time.Hour), erased), delay},
 		{"an erased long call", holder(longCall, cancelled(0), erased), delay + 10*minute},
 	} {
-		if got := max(exclusive.CancelDelay(test.holder), 0); got != test.want {
+		if got := max(test.holder.Claim.CancelDelay(test.holder.Age), 0); got != test.want {
 			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+// The write of an erase changes nothing about a key that is free, and frees none early (exclusive/X10).
+func TestErase_BlocksNoKeyAgain(t *testing.T) {
+	const delay = claim.DefaultReplayDelay
+	for name, test := range map[string]struct {
+		holder *claim.Stored
+		free   bool
+	}{
+		"a call, cancelled long ago":       {holder(cancelled(0), aged(delay)), true},
+		"an old call, cancelled just now":  {holder(failed(journal.EffectUnknown), cancelled(delay)), true},
+		"an operation, cancelled long ago": {holder(released, polling, cancelled(0), aged(delay)), true},
+		"a parent, cancelled long ago":     {holder(released, openChild, cancelled(0), aged(delay)), true},
+		"a call within the delay":          {holder(cancelled(0), aged(delay-time.Second)), false},
+		"an operation, cancelled just now": {holder(released, polling, cancelled(delay)), false},
+	} {
+		erased(test.holder)
+		if free, lingers := exclusive.Free(key, test.holder), exclusive.Lingers(test.holder); free != test.free || (lingers <= 0) != test.free {
+			t.Errorf("%s: free is %t with a delay of %v, want %t", name, free, lingers, test.free)
 		}
 	}
 }

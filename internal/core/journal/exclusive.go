@@ -22,7 +22,12 @@ func (j *Journal) ForgetAttempts() {
 	}
 }
 
-// HasRead reports whether the journal has the result of a read-only step.
+// HasRead reports whether the journal has the result of a read-only step, or the payload of a Continue, which may carry one.
 func (j *Journal) HasRead() bool {
-	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Kind == KindRead })
+	return j.Rounds.Payload != "" || slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Kind == KindRead })
+}
+
+// HasFinishedStep reports whether any step of the present round has a result, even a read or a rejection.
+func (j *Journal) HasFinishedStep() bool {
+	return len(j.Steps) > 0 || slices.ContainsFunc(j.entries(), Entry.IsStep)
 }

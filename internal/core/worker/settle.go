@@ -44,6 +44,10 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		a.retire(ctx, &state)
 	}
 	s := a.settlement(state, err)
+	if s.Reason == message.MessageExpired { // free the key first, because no delivery follows the dead letter
+		err = a.Claims.FreeExpiredKey(ctx, &state.Claim)
+		s = a.settlement(state, err)
+	}
 	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
 		s.NotAfter = a.task.NotAfter
 	}

@@ -29,8 +29,8 @@ func IsChildKey(key string) bool {
 	return claim.ChildIDOf(key) != "" && leadingClaimID.MatchString(key)
 }
 
-// FindRelative returns the child that has the given key or id, or has sent it as an idempotency key, or the parent or
-// exclusive task that has that id. It returns nil if there is none. It reads at most one claim.
+// FindRelative returns the child that has the given key or id, or has sent it as an idempotency key, or the parent,
+// exclusive or erased task that has that id. It returns nil if there is none. It reads at most one claim.
 func FindRelative(ctx context.Context, read func(context.Context, string) (claim.Stored, error), text string) (*claim.Stored, error) {
 	bare := strings.Trim(text, `"`)
 	id := leadingClaimID.FindString(bare)
@@ -44,7 +44,7 @@ func FindRelative(ctx context.Context, read func(context.Context, string) (claim
 	c := &stored.Claim
 	sent := func(s wire.StepSent) bool { return strings.Trim(s.Key, `"`) == bare }
 	switch {
-	case err != nil, c.Origin == nil, c.Parent == nil && (c.Children.Total == 0 && c.Exclusion.Key == "" || text != id):
+	case err != nil, c.Origin == nil, c.Parent == nil && (c.Children.Total == 0 && c.Exclusion.Key == "" && c.Erasure == nil || text != id):
 		return nil, err
 	case text == id, text == c.Origin.Key, c.Erasure != nil && IsChildKey(text), slices.ContainsFunc(c.Sent(), sent):
 		return &stored, nil
