@@ -226,3 +226,12 @@ func TestExclusive_CancelNamesWhenTheKeyIsFree(t *testing.T) {
 		})
 	})
 }
+
+// A worker that cannot read a holder's scheduled message does not name its claim. That dead letter stays too (deadletter/O12).
+func TestExclusive_UnreadableHolderIsNotDiscarded(t *testing.T) {
+	otherSettings := event(func(o *operator) { o.configure = func(c *oneeffect.Config) { c.Key = ".body.missing" } })
+	playing(t, story{exclusive(), deploy("charge ~nap ship"), placed, otherSettings, workerRuns, pass(5 * time.Minute)}, func(o *operator) {
+		o.shows("taskctl dead-letters list", "InvalidMessage")
+		refused("taskctl dead-letters discard --failure InvalidMessage --yes --reason unreadable", "cancel")(o)
+	})
+}

@@ -264,6 +264,10 @@ var rows = []row{
 		exclusive(), deploy("charge ~nap ship"), placed, workerStops, pass(2 * time.Minute), deadLetteredElsewhere, workerRuns, otherWaits, refused(discardIt, "cancel"),
 		follow(AwaitsKey, Show), follow(KeepsKey, ReadOn), follow(CauseFixed, Replay), otherCompletes,
 	}, completed, "charge ship"},
+	{"holder's handler removed", onQueue, story{
+		exclusive(), deploy("charge ~nap ship"), placed, deploy("", "pack"), pass(5 * time.Minute), refused(discardIt, "cancel"),
+		follow(KeepsKey, ReadOn), follow(KeyGivenUp, Cancel),
+	}, cancelled, "charge"},
 	{"holder's timer lost", onQueue, story{
 		exclusive(), deploy("charge ~nap ship"), placed, loseTimer("order"), overdue, otherWaits, refused("taskctl dead-letters discard --key 7 --reason mistake", "cancel"),
 		follow(AwaitsKey, Show), follow(KeepsKey, ReadOn), follow(Overdue, Resend), otherCompletes,

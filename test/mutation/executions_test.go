@@ -302,7 +302,7 @@ var executionMutants = []mutant{
 	},
 	{
 		"O12", "a holder's dead letter is discarded", "queue/deadletter/scope.go",
-		`exclusive.KeepsKey(m.Claim) && m.CarriesTask()`, `false`,
+		`m.belongsToHolder()`, `false`,
 		"../test/advice.TestExclusive_HolderIsNotDiscarded",
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/internal/queue/deadletter"
@@ -50,7 +52,7 @@ type Finder interface {
 func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead) (err error) {
 	var ids []string
 	for _, dead := range page {
-		if needsSearch(dead) {
+		if needsSearch(dead) || isRejectedRetry(dead) {
 			ids = append(ids, decoder.Storable(dead.OriginalID))
 		}
 	}
@@ -80,6 +82,11 @@ func needsSearch(dead delivery.Dead) bool {
 	return message.CheckExecutionID(namedClaim(dead)) != nil && !rejectedByWorker(dead)
 }
 
+// isRejectedRetry reports whether a worker has rejected another worker's scheduled retry, and could not name its claim.
+func isRejectedRetry(dead delivery.Dead) bool {
+	return namedClaim(dead) == "" && rejectedByWorker(dead) && dead.Receipts() == nil && strings.HasPrefix(dead.MessageID, "copy/")
+}
+
 // Inspect reads a dead letter's claim and determines whether it can be replayed.
 func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.Time) (m deadletter.Message, err error) {
 	run, _ := strconv.Atoi(decoder.PropertyText(dead.Properties, delivery.PropertyRun))
@@ -91,6 +98,11 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 		stored, err = in.read(ctx, id)
 		if stored != nil && in.Owns != nil && !in.Owns(&stored.Claim) {
 			stored, m.ClaimID, m.Unidentified = nil, "", true
+		}
+	} else if isRejectedRetry(dead) {
+		stored, _, err = in.identify(ctx, dead)
+		if stored != nil && !exclusive.KeepsKey(&stored.Claim) { // only a holder's dead letter must stay (deadletter/O12)
+			stored = nil
 		}
 	} else if needsSearch(dead) {
 		var ambiguous bool

@@ -28,7 +28,7 @@
 //	    projection. An assertion about a selection covers no other dead letter.
 //	O11 The console, and taskctl at a terminal, discard or erase a task whose effect is partial or
 //	    unknown only after a separate confirmation.
-//	O12 The dead letter that carries a task is not discarded while that task keeps an exclusive key.
+//	O12 A dead letter that could continue a task is not discarded while that task keeps an exclusive key.
 //	O13 A replay of a selection does not start a task over that has received a signal, unless the
 //	    selection is by that task's key.
 package deadletter

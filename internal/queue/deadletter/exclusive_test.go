@@ -33,3 +33,25 @@ func TestCheckDiscard_RefusesTheHolderOfAKey(t *testing.T) {
 		}
 	}
 }
+
+// A holder's dead letter stays even if its claim suggests that another message exists (deadletter/O12).
+func TestCheckDiscard_RefusesWhateverTheReason(t *testing.T) {
+	now, key := time.Now(), claim.Exclusion{Key: "k"}
+	for state, c := range map[string]claim.Claim{
+		"not due":               {Run: 1, Status: claim.StatusInProgress, Exclusion: key, Released: true, NotBefore: now.Add(time.Hour)},
+		"leased":                {Run: 1, Status: claim.StatusInProgress, Exclusion: key, LeaseSeconds: 60},
+		"failed in a later run": {Run: 2, Status: claim.StatusFailed, Exclusion: key, Journal: journal.Journal{Failure: &journal.Failure{Outcome: journal.EffectPartial}}},
+	} {
+		for reason, refused := range map[string]bool{
+			message.UnknownTaskType: true, message.InvalidMessage: true, message.MessageExpired: true, brokerExpired: true, "MaxDeliveryCountExceeded": true,
+			message.IdempotencyKeyReused: false, // another message
+		} {
+			m := Message{Run: 1}
+			m.OriginalEnqueuedAt, m.Reason = now, reason
+			m.Judge(&claim.Stored{Claim: c}, now)
+			if err := m.CheckDiscard(Scope{Named: true}); errors.Is(err, ErrKeepsKey) != refused {
+				t.Errorf("%s, %s: got %v, want a refusal: %t", state, reason, err, refused)
+			}
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/core/exclusive"
 )
 
 // A Decision is about one dead letter that an operator has looked at. An action on a selection is more careful: it
@@ -43,7 +42,7 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 		err = ExcludedError("their tasks have received signals, which they would forget if they started over, so they are replayed only one by one")
 	case m.CanStartOver() && o.NewKey:
 	case m.CanStartOver() && s.Filter.Verdict == "":
-		err = ExcludedError("what their read-only steps have read may be outdated, so they start again only in a replay with a new key")
+		err = ExcludedError("what they have read or passed to Continue may be outdated, so they start again only in a replay with a new key")
 	case started > 0 && !m.Claim.HasStaleRead(): // a plain replay that overtook the repair would fail its run
 		return m.JoinRun(started, o), nil
 	case s.Filter.Verdict == "" && !o.IfNotFound && !s.Filter.Replays(m.Verdict):
@@ -74,7 +73,7 @@ func (m Message) unwanted(s Scope, o ReplayOptions) error {
 func (m Message) CheckDiscard(s Scope) error {
 	const onlyByFailure = ", so they are discarded only if selected one by one or by their failure"
 	switch {
-	case exclusive.KeepsKey(m.Claim) && m.CarriesTask():
+	case m.belongsToHolder():
 		return ErrKeepsKey
 	case s.Named, s.Filter.Discards(m.Verdict, m.NeedsCheck()):
 		return nil
