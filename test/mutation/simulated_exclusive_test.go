@@ -51,28 +51,40 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `return !c.HalfDone()`, replacement: `return c.Effect() != journal.EffectPartial`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "FREED", description: "a cancelled task keeps its exclusive key although nothing may act", file: "core/exclusive/rules.go",
+		invariants: only + "FREED", description: "a cancelled task keeps its exclusive key although nothing may act", file: "core/claim/exclusive.go",
 		original: `c.Children.Open == 0 {`, replacement: `c.Children.Open < 0 {`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "FREED", description: "a cancelled task keeps its exclusive key after the replay delay", file: "core/exclusive/rules.go",
-		original: `c.ReplayDelay(claim.DefaultReplayDelay) - idle`, replacement: `2*c.ReplayDelay(claim.DefaultReplayDelay) - idle`,
+		invariants: only + "FREED", description: "a cancelled task keeps its exclusive key after the replay delay", file: "core/claim/exclusive.go",
+		original: `c.ReplayDelay(DefaultReplayDelay) - idle`, replacement: `2*c.ReplayDelay(DefaultReplayDelay) - idle`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "APART", description: "a cancel frees an exclusive key although a call may act", file: "core/exclusive/rules.go",
+		invariants: only + "APART", description: "a cancel frees an exclusive key although a call may act", file: "core/claim/exclusive.go",
 		original: `c.Effect() != journal.EffectUnknown && c.Children.Open == 0`, replacement: `c.Effect() == journal.EffectNone || c.Children.Open == 0`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "APART", description: "a cancel frees an exclusive key although a child may act", file: "core/exclusive/rules.go",
+		invariants: only + "APART", description: "a cancel frees an exclusive key although a child may act", file: "core/claim/exclusive.go",
 		original: `c.Effect() != journal.EffectUnknown && c.Children.Open == 0`, replacement: `c.Effect() != journal.EffectUnknown || c.Children.Open > 0`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "APART", description: "an erase frees an exclusive key although a call may act", file: "core/claim/erase.go",
-		original: `Exclusion: Exclusion{Key: c.Exclusion.Key}`, replacement: `Exclusion: Exclusion{}`,
+		original: `c.erasedExclusion(age)`, replacement: `Exclusion{}`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "a discard leaves an exclusive key blocked", file: "queue/deadletter/scope.go",
-		original: `exclusive.KeepsKey(m.Claim) && m.CarriesTask()`, replacement: `false`,
+		original: `m.belongsToHolder()`, replacement: `false`,
+	}, "accounts"},
+	{mutant{
+		invariants: only + "FRESH", description: "a replay continues with what it passed to Continue before it freed its exclusive key", file: "core/journal/exclusive.go",
+		original: `j.Rounds.Payload != "" || `, replacement: ``,
+	}, "accounts"},
+	{mutant{
+		invariants: only + "FREED", description: "an expired task that has done nothing keeps its exclusive key", file: "core/worker/settle.go",
+		original: `a.Claims.FreeExpiredKey(ctx, &state.Claim)`, replacement: `nil`,
+	}, "accounts"},
+	{mutant{
+		invariants: only + "FREED", description: "an erase blocks an exclusive key again", file: "core/claim/exclusive.go",
+		original: `c.CancelDelay(age) <= 0`, replacement: `false`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "PATIENT", description: "a task fails behind an exclusive key that changes hands", file: "core/exclusive/limit.go",

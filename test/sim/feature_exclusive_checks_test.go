@@ -39,11 +39,12 @@ const (
 	followsCompensated = "a key passes on from a compensated failure"
 	followsCancelled   = "a key passes on from a cancelled task at once"
 	followsDelay       = "a key passes on from a cancelled task after the replay delay"
+	followsExpired     = "a key passes on from an expired task"
 )
 
 var (
 	keyWaits     = []string{waitsForRunning, waitsForResting, waitsForPartial, waitsForUnknown, waitsForCancelled, waitsForErased}
-	keyHandovers = []string{followsCompleted, followsNone, followsCompensated, followsCancelled, followsDelay}
+	keyHandovers = []string{followsCompleted, followsNone, followsCompensated, followsCancelled, followsDelay, followsExpired}
 )
 
 // cancelDelay is the workers' replay delay. The product measures it in whole seconds, so it may be off by cancelDelayError.
@@ -128,6 +129,8 @@ type changeClaim struct {
 	}
 	Attempts []struct{ At time.Time }
 	Children struct{ Open int }
+	Workflow struct{ Entries []struct{} }
+	Rounds   struct{ Ended int }
 	Failure  struct{ Reason, Description string }
 }
 
@@ -177,6 +180,8 @@ func (c changeClaim) frees(last, next accountCall) string {
 		return followsDelay
 	case c.commits < last.commits:
 		return ""
+	case c.Status == "IN_PROGRESS" && c.Exclusive.Key == "":
+		return followsExpired
 	case c.Status == "COMPLETED":
 		return followsCompleted
 	case c.Status == "FAILED":
@@ -199,7 +204,9 @@ func (s *simulation) checkAccounts() {
 		})
 		s.expect(checkOnce, len(effects) <= 1, "%s has applied %s %d times", c.Name, c.step, len(effects))
 	}
-	for _, versions := range claims {
+	for id, versions := range claims {
+		s.checkExpiredHolder(id, versions)
+		s.checkErasedHolder(versions)
 		for n := 1; n < len(versions); n++ {
 			s.checkKeyWait(versions[n-1], versions[n], claims)
 		}
@@ -227,7 +234,7 @@ func (s *simulation) checkApart(earlier []accountCall, c accountCall, claims map
 		applied := slices.ContainsFunc(earlier, func(other accountCall) bool {
 			return other.changePayload == lastOf[name].changePayload && !other.lands.IsZero()
 		})
-		s.expect(checkApart, how != followsNone || !applied, "%s frees account %s with the effect none, but has changed it", name, c.Account)
+		s.expect(checkApart, how != followsNone && how != followsExpired || !applied, "%s frees account %s with the effect none, but has changed it", name, c.Account)
 		if how != "" && name == previous {
 			s.count(how)
 		}

@@ -60,7 +60,10 @@ func (s *simulation) attendChanges() (pending bool) {
 	letters, _, _ := s.accountsOperator().Page(ctx, deadletter.Filter{}, "", 100)
 	var attended []string
 	for _, l := range letters {
+		s.noteExpiry(l)
 		switch {
+		case l.Inherited && s.change(l.OriginalID) != nil: // it has expired after a delivery that created no claim
+			s.sendChange(l.OriginalID, 0)
 		case l.Claim == nil, l.Claim.Status == claim.StatusInProgress && l.Verdict == deadletter.Safe: // Service Bus has given the message up
 			s.replayChange(ctx, l, deadletter.ReplayOptions{})
 		case l.Claim.Status == claim.StatusFailed && !slices.Contains(attended, l.Claim.ID) && (!l.OfAnotherRun() || !hasCurrentLetter(letters, l.Claim.ID)):
@@ -111,7 +114,7 @@ func (s *simulation) attendChange(ctx context.Context, l deadletter.Message) {
 		s.replayChange(ctx, l, deadletter.ReplayOptions{Asserted: true})
 	case change.Remedy == repairsChange && !isChild && len(c.Repairs) == 0 && l.Repairable() == nil:
 		other := accountNames[(slices.Index(accountNames, change.Account)+1)%len(accountNames)]
-		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "corrected", Body: changePayload{name, other}.body()})
+		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "corrected", Body: changePayload{Name: name, Account: other}.body()})
 		s.didToChange(repairsChange, c.ID, undone(done, err))
 	case l.CanStartOver():
 		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "advised", NewKey: true})

@@ -48,6 +48,8 @@ type accountChange struct {
 	Type, Account, ClaimID string
 	Takes                  time.Duration // the duration of a call
 	Sleep                  time.Duration // for a review; 0: it runs a child instead
+	Continues              bool          // a review passes its read to Continue
+	TimeToLive             time.Duration // of its first message; 0: unlimited
 
 	Step   string        // the step whose first calls go wrong, or ""
 	Mishap bookingMishap // what happens to them
@@ -60,7 +62,10 @@ type accountChange struct {
 // changeIsRejected is the mishap of a call that the downstream rejects.
 const changeIsRejected bookingMishap = "rejected"
 
-type changePayload struct{ Name, Account string }
+type changePayload struct {
+	Name, Account string
+	Read          int `json:",omitempty"` // in a review's second round: the number of its read
+}
 
 type accountsPlan struct{ Changes map[string]*accountChange }
 
@@ -74,10 +79,10 @@ func init() {
 		// The checks measure the replay delay in true time, and this feature's operator sends no lost message again.
 		excludes: []string{"server-clock-jumps", failover},
 		checks:   []string{checkApart, checkFresh, checkFreed, checkCertain, checkPatient},
-		counts:   slices.Concat([]string{sendsChange, failsBehindHolder, outlastsDeadline, discardsHolder, restartsChange}, changeRemedies, keyWaits, keyHandovers),
+		counts:   slices.Concat([]string{sendsChange, failsBehindHolder, outlastsDeadline, discardsHolder, restartsChange, expiresHolder}, changeRemedies, keyWaits, keyHandovers),
 		generate: (*choice).planChanges,
 		entities: func(_ *plan, c *brokeremulator.Config) {
-			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: accounts})
+			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: accounts, DeadLetterExpired: true})
 		},
 		start: func(s *simulation) { // the first account starts with the item of a holder whose claim has expired
 			_, err := s.db.ExclusiveKeys().Write(s.Context(), exclusive.Hash(accountNames[0]), exclusive.Item{Holder: "expired"})
@@ -85,7 +90,7 @@ func init() {
 		},
 		processes: map[string]func(*simulation, *running){teller: (*simulation).startTeller},
 		actions: map[string]func(*simulation, step){
-			sendsChange:   inBackground(func(s *simulation, st step) { s.sendChange(st.Target) }),
+			sendsChange:   inBackground(func(s *simulation, st step) { s.sendChange(st.Target, s.change(st.Target).TimeToLive) }),
 			cancelsChange: inBackground(func(s *simulation, st step) { s.cancelChange(s.change(st.Target).ClaimID) }),
 		},
 		round: (*simulation).attendChanges,
@@ -134,6 +139,7 @@ func (c *choice) addChange(account string, at time.Duration) {
 			change.Step = stepReserve
 		}
 	}
+	c.varyHolder(change)
 	for range oneOf(c, 1, 1, 2) {
 		c.add(step{At: at, Kind: sendsChange, Target: name})
 	}
@@ -155,11 +161,13 @@ func (p changePayload) body() []byte {
 	return body
 }
 
-func (s *simulation) sendChange(name string) {
+func (s *simulation) sendChange(name string, ttl time.Duration) {
 	change := s.change(name)
-	s.insist("sending "+name, func() bool {
-		return s.tryProduce(accounts, &azservicebus.Message{MessageID: &name, Subject: &change.Type, Body: changePayload{name, change.Account}.body()})
-	})
+	m := &azservicebus.Message{MessageID: &name, Subject: &change.Type, Body: changePayload{Name: name, Account: change.Account}.body()}
+	if ttl > 0 {
+		m.TimeToLive = &ttl
+	}
+	s.insist("sending "+name, func() bool { return s.tryProduce(accounts, m) })
 	s.count(sendsChange)
 }
 
@@ -188,7 +196,7 @@ func (s *simulation) startTeller(r *running) {
 }
 
 func (code tellerCode) review(wf *oneeffect.Workflow[changePayload]) (int, error) {
-	read, err := oneeffect.RunStep(wf, stepRead, oneeffect.ReadOnly(), code.call(stepRead, 0))
+	read, err := code.readAccount(wf)
 	if err == nil {
 		_, err = oneeffect.RunStep(wf, stepReserve, idempotentChange, code.call(stepReserve, read))
 	}
@@ -219,7 +227,7 @@ func (code tellerCode) call(step string, read int) func(context.Context, changeT
 		change := code.change(t.Payload.Name)
 		code.note("an account is called", t.Payload.Name, t.Payload.Account+" "+step, 0)
 		number, err := stateOf[accountLedger](code.simulation).receive(change, accountCall{
-			changePayload: t.Payload, step: step, key: t.IdempotencyKey, read: read, at: time.Now(), commits: code.h.commitCount(),
+			changePayload: changePayload{Name: t.Payload.Name, Account: t.Payload.Account}, step: step, key: t.IdempotencyKey, read: read, at: time.Now(), commits: code.h.commitCount(),
 		})
 		select {
 		case <-time.After(change.Takes):
