@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"testing"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/exclusive"
@@ -21,6 +22,11 @@ var (
 	anExpiry       = keyScenario{description: "an expired message", steps: []string{stepOnce}, expires: true}
 	aReadAndExpiry = keyScenario{description: "an expired message of a workflow", steps: []string{stepRead, stepLast}, expires: true}
 )
+
+// No workflow acts on an outdated read after a Continue or an expiry (exclusive/X7, exclusive/X9).
+func TestExclusive_ReadStaysValidInEveryInterleaving(t *testing.T) {
+	checkKeyScenarios(t, aContinue, aReadAndExpiry)
+}
 
 const laterRound = `"what was read"`
 
@@ -80,7 +86,7 @@ var holderMutants = []keyMutant{
 	}},
 	{description: "an expired holder keeps its key", scenario: anExpiry, want: expiredKeepsKey, written: keepsKeyIf((*claim.Claim).Unstarted)},
 	{description: "an expired holder frees its key after a read", scenario: aReadAndExpiry, want: staleReadUsed, written: losesKeyIf(func(c *claim.Claim) bool {
-		return c.Unstarted() && c.HasRead()
+		return c.Unstarted() && c.HasRead() && !c.Excluded()
 	})},
 	{description: "an expired holder frees its key after a call", scenario: aReadAndExpiry, want: keyIsShared, written: losesKeyIf(func(c *claim.Claim) bool {
 		return c.ID == rivalNames[rivalA] && c.InDoubt()

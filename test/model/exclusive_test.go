@@ -17,16 +17,19 @@ var (
 	aDeployment  = keyScenario{description: "workers without the option", steps: []string{stepFirst, stepLast}, plain: true}
 	aBacklog     = keyScenario{description: "a key that changes hands", steps: []string{stepOnce}, backlog: true}
 	anEmptyKey   = keyScenario{description: "an empty key", steps: []string{stepLast}, emptyKey: true}
-	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, aBacklog, anEmptyKey, aContinue, anExpiry, aReadAndExpiry}
+	keyScenarios = []keyScenario{twoSteps, anOperation, aRead, aRepair, aDeployment, aBacklog, anEmptyKey, anExpiry}
 )
 
 // Two tasks with one key never both may act, and both can always finish (exclusive/X1, X2, X3, X4, X5, X6, X7, X9, X10).
-func TestExclusive_HoldsInEveryInterleaving(t *testing.T) {
+func TestExclusive_HoldsInEveryInterleaving(t *testing.T) { checkKeyScenarios(t, keyScenarios...) }
+
+func checkKeyScenarios(t *testing.T, scenarios ...keyScenario) {
+	t.Helper()
 	limits := []keyLimits{{workers: 2, faults: 1}}
 	if *deep {
 		limits = []keyLimits{{workers: 2, faults: 2}, {workers: 2, faults: 1, bothFail: true}, {workers: 3, faults: 1}}
 	}
-	for _, scenario := range keyScenarios {
+	for _, scenario := range scenarios {
 		t.Run(scenario.description, func(t *testing.T) {
 			for _, l := range limits {
 				states, violation, trace := exploreKeys(t, scenario, keyMutant{}, l)

@@ -4,6 +4,7 @@ const (
 	freeTest      = "core/exclusive.TestFree_FollowsTheHoldersClaim"
 	delayTest     = "core/exclusive.TestCancelDelay_CoversWhatMayStillAct"
 	keysModelTest = "../test/model.TestExclusive_HoldsInEveryInterleaving"
+	readModelTest = "../test/model.TestExclusive_ReadStaysValidInEveryInterleaving"
 )
 
 // exclusiveMutants break the invariants of package exclusive.
@@ -157,7 +158,7 @@ var exclusiveMutants = []mutant{
 	{
 		"X7", "a read that is passed to Continue is forgotten", "core/journal/exclusive.go",
 		`j.Rounds.Payload != "" || `, ``,
-		keysModelTest,
+		readModelTest,
 	},
 	{
 		"X9", "an expired holder keeps its key", "core/worker/settle.go",
@@ -167,7 +168,7 @@ var exclusiveMutants = []mutant{
 	{
 		"X9", "an expired holder frees its key after a read", "core/claim/exclusive.go",
 		` && !c.HasFinishedStep()`, ``,
-		keysModelTest,
+		readModelTest,
 	},
 	{
 		"X9", "an expiry clears the key of a claim that has changed meanwhile", "core/claim/exclusive.go",
