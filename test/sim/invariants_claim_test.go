@@ -74,7 +74,7 @@ func (i *inspection) checkClaim(v version) {
 	cancelsItself := old != nil && next.Parent != nil && next.Status == "CANCELLED" && by == pod(old.Owner) // claim/C37
 	requested := old != nil && next.CancelRequested && !old.CancelRequested && !cancelsItself
 	annotated := old != nil && next.Owner == old.Owner &&
-		(!runsTasks(by) || old.Owner == "" || next.signalCount() > old.signalCount() || requested || old.awaitsKey())
+		(!runsTasks(by) || old.Owner == "" || next.signalCount() > old.signalCount() || requested || old.awaitsKey() || next.freesKeyOf(old))
 	if !annotated {
 		s.authorised = false
 	}
@@ -189,6 +189,11 @@ func (d *document) rests() bool {
 // awaitsKey reports whether the claim is released because another task has its exclusive key.
 func (d *document) awaitsKey() bool {
 	return d.Status == "IN_PROGRESS" && d.Released && d.Waiting.Reason == "exclusive"
+}
+
+// freesKeyOf reports whether the write has cleared the exclusive key of a released claim (exclusive/X9).
+func (d *document) freesKeyOf(old *document) bool {
+	return old.Released && d.Released && old.Exclusive.Key != "" && d.Exclusive.Key == ""
 }
 
 // queued reports whether a start has written the claim, and no worker has held it yet.

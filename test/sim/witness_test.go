@@ -60,6 +60,7 @@ type document struct {
 	Parent          *struct{}               `json:"parent"`
 	Erasure         *struct{}               `json:"erasure"`
 	Successor       string                  `json:"successor"`
+	Exclusive       struct{ Key string }    `json:"exclusive"`
 	CancelRequested bool                    `json:"cancelRequested"`
 	Waiting         struct{ Reason string } `json:"waiting"`
 
