@@ -24,9 +24,9 @@ func (c *choice) varyHolder(change *accountChange) {
 	if !c.oneIn(4) {
 		return
 	}
-	change.TimeToLive = c.time(2*second, 12*second)
-	if review && c.oneIn(2) { // it has its key, but finishes no step in time
-		change.Step, change.Mishap, change.Calls = stepRead, bookingIsLost, callAttempts-1
+	change.TimeToLive = c.time(2*second, 9*second)
+	if review && !c.oneIn(3) { // it expires during a read that fails
+		change.Step, change.Mishap, change.Calls, change.Takes = stepRead, bookingIsLost, 1, change.TimeToLive
 	}
 }
 
