@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/queue/jq"
@@ -51,7 +52,7 @@ func (e limitExpr) keyError(err error) error {
 	if strings.HasPrefix(r.Detail, "cannot add") {
 		r.Detail += ": insert a number as in " + exampleKey
 	}
-	return &handler.KeyError{Report: r}
+	return &exclusive.KeyError{Report: r}
 }
 
 // warnOfBlockedKeys warns of the settings with which an ordinary failure leaves an exclusive handler's key held.
@@ -64,6 +65,6 @@ func (p *parser) warnOfBlockedKeys(item *yaml.Node, d Declared) {
 	}
 	if !d.Retry.Declared && slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Idempotent }) {
 		atLeastOnce := slices.ContainsFunc(d.Requests, func(r Request) bool { return r.AtLeastOnce })
-		p.warnf(at(item, "limits", "exclusive"), "%s", handler.AttemptsWarning("retry.attempts", atLeastOnce))
+		p.warnf(at(item, "limits", "exclusive"), "%s", exclusive.AttemptsWarning("retry.attempts", atLeastOnce))
 	}
 }

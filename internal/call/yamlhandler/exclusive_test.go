@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
@@ -48,7 +49,7 @@ func TestExclusive_ErrorOfJQIsADetail(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = d[0].Exclusive(t.Context(), handler.Call{Payload: []byte(`{"n":4711}`)})
-	cause, ok := errors.AsType[*handler.KeyError](err)
+	cause, ok := errors.AsType[*exclusive.KeyError](err)
 	if !ok || strings.Contains(err.Error(), "4711") || !strings.Contains(cause.Detail, "cannot add") || !strings.Contains(cause.Detail, exampleKey) {
 		t.Errorf("got %v with %+v", err, cause)
 	}

@@ -140,7 +140,7 @@ func (t *Turn) runWithoutKey(c *claim.Claim) journal.Decision {
 	case t.invalid != nil:
 		r := handler.Report{Description: fmt.Sprintf("the task has no exclusive key, because %v", t.invalid)}
 		r.Detail = "repair the payload, or correct the handler and replay the task"
-		if cause, ok := errors.AsType[*handler.KeyError](t.invalid); ok {
+		if cause, ok := errors.AsType[*KeyError](t.invalid); ok {
 			r.Detail = cause.Detail + ": " + r.Detail
 		}
 		return t.Attempt.StopWith(message.InvalidPayload, r)

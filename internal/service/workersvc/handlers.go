@@ -15,6 +15,7 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/call/yamlhandler"
 	"oneeffect/internal/core/cron"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/queue/jq"
 	"oneeffect/internal/service/process"
@@ -81,7 +82,7 @@ func (s *Service) warnOfDefaultAttempts() {
 		unknownSteps := h.Workflow != nil
 		if h.Exclusive != nil && !h.Retry.Declared && (unknownSteps || h.KeyWindow() > 0) {
 			s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "exclusive handler has the default attempts",
-				slog.String("type", h.Type), slog.String("warning", handler.AttemptsWarning("WithAttempts", unknownSteps || h.AtLeastOnce())))
+				slog.String("type", h.Type), slog.String("warning", exclusive.AttemptsWarning("WithAttempts", unknownSteps || h.AtLeastOnce())))
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"oneeffect/internal/call/yamlhandler"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/cron"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/queue/content"
@@ -196,7 +197,7 @@ origin, the poll goes there, without the call's headers and credentials.`,
 			}
 			if s.exclusive != nil {
 				key, err := s.exclusive(c.Context(), s.task)
-				if cause, ok := errors.AsType[*handler.KeyError](err); ok {
+				if cause, ok := errors.AsType[*exclusive.KeyError](err); ok {
 					err = errors.New(cause.Text())
 				}
 				if err != nil {
