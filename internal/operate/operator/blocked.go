@@ -1,27 +1,30 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/exclusive"
+	"oneeffect/internal/queue/deadletter"
 )
 
-// maxFailedSearched limits how many failed tasks, from the newest, a search for blocked keys reads.
-const maxFailedSearched = 1000
+// A search for blocked keys reads this many failed tasks, from the newest, and this many dead letters of each queue.
+const maxFailedSearched, maxLettersSearched = 1000, 1000
 
 // BlockedKeys are the exclusive keys that only an operator can free.
 type BlockedKeys struct {
-	// Holders has the failed holders, newest first, and then those whose message is overdue.
+	// Holders has the failed holders, newest first, and then those whose message is overdue or a dead letter.
 	Holders []Holder
-	// Incomplete is set if the search reached its limit, so that older holders may be missing.
+	// Incomplete is set if the search reached its limit, so that holders may be missing.
 	Incomplete bool
 }
 
-// BlockedKeys searches the consumer's claims for holders that do not continue by themselves. It reads no dead letter, so
-// it finds an unfinished holder only once that is overdue.
+// BlockedKeys searches the consumer's claims and dead letters for holders that do not continue by themselves. If only the
+// dead letters cannot be read, it returns the other holders together with the error.
 func (o *Operator) BlockedKeys(ctx context.Context) (BlockedKeys, error) {
 	consumer := o.ConsumerName()
 	failed, err := o.Records.Recent(ctx, claim.Filter{Consumer: consumer, Statuses: []claim.Status{claim.StatusFailed}}, maxFailedSearched+1)
@@ -33,12 +36,40 @@ func (o *Operator) BlockedKeys(ctx context.Context) (BlockedKeys, error) {
 		return BlockedKeys{}, fmt.Errorf("search the overdue tasks: %w", err)
 	}
 	found := BlockedKeys{Incomplete: len(failed.Claims) > maxFailedSearched || !failed.Unsearched.IsZero() || !late.Unsearched.IsZero()}
+	judged := map[string]bool{} // by claim id
 	for _, s := range slices.Concat(failed.Claims, late.Claims) {
-		if blocksKey(&s, late.Circumstances) {
+		blocks := blocksKey(&s, late.Circumstances)
+		if blocks {
 			found.Holders = append(found.Holders, o.holder(&s, consumer))
 		}
+		judged[s.Claim.ID] = blocks || s.Claim.Status == claim.StatusFailed
 	}
-	return found, nil
+	err = o.addDeadLetteredHolders(ctx, &found, judged)
+	if err != nil {
+		err = fmt.Errorf("search the dead letters: %w", err)
+	}
+	return found, err
+}
+
+// addDeadLetteredHolders adds the holders whose claims do not show that their message is a dead letter, as after its expiry.
+func (o *Operator) addDeadLetteredHolders(ctx context.Context, found *BlockedKeys, judged map[string]bool) error {
+	r, err := o.read(ctx, Selection{Limit: maxLettersSearched})
+	if err != nil {
+		return err
+	}
+	letters := 0
+	skip := func(d delivery.Dead) bool {
+		letters++
+		return judged[namedClaim(d)]
+	}
+	err = r.eachExcept(ctx, skip, func(m deadletter.Message) error {
+		if m.HoldsKey() && m.CarriesTask() && !judged[m.ClaimID] {
+			found.Holders, judged[m.ClaimID] = append(found.Holders, o.holder(&claim.Stored{Claim: *m.Claim}, o.ConsumerName())), true
+		}
+		return nil
+	})
+	found.Incomplete = found.Incomplete || letters >= maxLettersSearched
+	return cmp.Or(err, r.searchErr)
 }
 
 func blocksKey(s *claim.Stored, facts claim.Circumstances) bool {

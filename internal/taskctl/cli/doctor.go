@@ -194,7 +194,7 @@ func (a *app) doctorDeployment(ctx context.Context) error {
 	for _, source := range append(fleet.Sources(), a.QueueName()) {
 		d.addRegistered(fleet, source)
 		d.addSchedules(ctx, db, fleet, source)
-		d.addBlockedKeys(ctx, db, fleet, source)
+		d.addBlockedKeys(ctx, a, db, fleet, source)
 	}
 	return a.printFindings(d)
 }

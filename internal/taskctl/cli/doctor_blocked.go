@@ -10,6 +10,8 @@ import (
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/service/telemetry"
+	"oneeffect/internal/taskctl/command"
 )
 
 // listedHolders limits how many blocked keys of one source get a finding of their own.
@@ -26,23 +28,23 @@ func mayBeExclusive(r registry.Registration) bool {
 }
 
 // addBlockedKeys warns of each exclusive key that a task of the source keeps until an operator acts.
-func (d *deployment) addBlockedKeys(ctx context.Context, db *cosmos.Database, fleet registry.Fleet, source string) {
+func (d *deployment) addBlockedKeys(ctx context.Context, a *app, db *cosmos.Database, fleet registry.Fleet, source string) {
 	if !slices.ContainsFunc(fleet.Of(source), mayBeExclusive) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	op := storeOperator(db, fleet, fleet.Current(source)[0].Setup)
+	setup := fleet.Current(source)[0].Setup
+	op := storeOperator(db, fleet, setup)
 	name, flags := "exclusive keys of "+plain(source), op.Source.Flags()
 	list := commandLine("dead-letters list", nil, flags) + " marks the holders"
-	blocked, err := op.BlockedKeys(ctx)
+	op.Source.RetryQueue = setup.RetryQueue
+	blocked, err := a.searchBlockedKeys(ctx, op)
 	switch {
 	case err != nil:
 		d.findings = append(d.findings, finding{Check: name, State: stateUnknown, Detail: "not checked: whether one is blocked: " + plain(err.Error())})
 	case blocked.Incomplete:
-		d.warn(name, "the search reached its limit, and may have missed keys that older tasks block", list)
+		d.warn(name, "the search reached its limit, and may have missed blocked keys", list)
 	case len(blocked.Holders) == 0:
-		d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: "none is blocked"})
+		d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: "no failed, dead-lettered or overdue task keeps one"})
 	}
 	for _, h := range blocked.Holders[:min(len(blocked.Holders), listedHolders)] {
 		d.warnOfHolder(name, "a key is blocked", h, commandLine("get", []string{h.Claim}, flags)+" shows how")
@@ -52,11 +54,24 @@ func (d *deployment) addBlockedKeys(ctx context.Context, db *cosmos.Database, fl
 	}
 }
 
+// searchBlockedKeys connects op to Service Bus for one search.
+func (a *app) searchBlockedKeys(ctx context.Context, op *operator.Operator) (operator.BlockedKeys, error) {
+	bus, err := a.OpenBus(telemetry.Providers{})
+	if err != nil {
+		return operator.BlockedKeys{}, err
+	}
+	defer command.CloseBus(ctx, bus)
+	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+	defer cancel()
+	op.Bus = bus
+	return op.BlockedKeys(ctx)
+}
+
 // warnOfHolder warns of what a holder causes that needs an operator. how leads to the holder's advice.
 func (d *deployment) warnOfHolder(name, effect string, h operator.Holder, how string) {
 	cause := h.String()
 	if h.Status != claim.StatusFailed.Name() {
-		cause += " but overdue,"
+		cause += " but overdue or dead-lettered,"
 	}
 	d.warn(name, plain(effect+", because "+cause+" and keeps it"), plain("check the downstream, then finish or cancel that holder; "+how))
 }

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
@@ -19,14 +22,19 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// startNightly starts a worker whose schedule has one exclusive key, and runs every five minutes. first is the call for minute 5.
-func (s *shop) startNightly(first func() error, options ...oneeffect.Option) {
+// newLibraryWorker returns a worker of the queue "orders" without handlers.
+func (s *shop) newLibraryWorker() *oneeffect.Worker {
 	var at process.Settings
 	deps := services.Connect(s.Fixture, &at, "worker")
-	w := oneeffect.NewWorker(oneeffect.Config{
+	return oneeffect.NewWorker(oneeffect.Config{
 		Queue: "orders", Format: oneeffect.FormatJSON, Key: ".messageId", Logger: deps.Log, ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
 		ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
 	})
+}
+
+// startNightly starts a worker whose schedule has one exclusive key, and runs every five minutes. first is the call for minute 5.
+func (s *shop) startNightly(first func() error, options ...oneeffect.Option) {
+	w := s.newLibraryWorker()
 	options = append(options, oneeffect.WithSchedule("*/5 * * * *", "", oneeffect.MissedAll), oneeffect.WithExclusive(func(oneeffect.Occurrence) string { return "nightly" }))
 	oneeffect.Handle(w, "nightly", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[oneeffect.Occurrence]) (int, error) {
 		if t.Payload.Due.Minute() == 5 {
@@ -113,6 +121,41 @@ func TestDoctor_NamesAnOverdueHolder(t *testing.T) {
 		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
 		time.Sleep(claim.OverdueAfter + 2*time.Minute)
 		s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & payout-0 & overdue")
+	})
+}
+
+// The holder has read a balance, so it keeps its key when its message expires during an outage. It has not failed.
+func TestDoctor_NamesAHolderWhoseMessageHasExpired(t *testing.T) {
+	inShop(t, func(s *shop) {
+		var down atomic.Bool
+		down.Store(true)
+		w := s.newLibraryWorker()
+		oneeffect.HandleWorkflow(w, "pay", func(wf *oneeffect.Workflow[struct{}]) (int, error) {
+			_, err := oneeffect.RunStep(wf, "read", oneeffect.ReadOnly(), func(context.Context, oneeffect.Task[struct{}]) (int, error) { return 0, nil })
+			if err != nil {
+				return 0, err
+			}
+			return oneeffect.RunStep(wf, "check", oneeffect.ReadOnly(), func(context.Context, oneeffect.Task[struct{}]) (int, error) {
+				if down.Load() {
+					return 0, errors.New("unavailable")
+				}
+				return 0, nil
+			})
+		}, oneeffect.WithAttempts(50), oneeffect.WithExclusive(func(struct{}) string { return "account" }))
+		s.Go(w.Run)
+		sender, err := s.ServiceBusSDK("producer").NewSender("orders", nil)
+		s.Must(err)
+		s.Must(sender.SendMessage(s.Context(), &azservicebus.Message{MessageID: new("payout-1"), Subject: new("pay"), Body: []byte("{}"), TimeToLive: new(time.Minute)}, nil))
+		time.Sleep(20 * time.Second)
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
+
+		time.Sleep(3 * time.Minute)
+		if got := s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & payout-1 & RUNNING & taskctl get"); strings.Count(got.out, "payout-1") != 1 {
+			s.t.Errorf("the holder is not listed once:\n%s", got.out)
+		}
+		down.Store(false)
+		s.expect("dead-letters replay payout-1 --reason=wanted", command.ExitOK, "replayed")
+		s.expect("doctor", command.ExitOK, "exclusive keys of orders & holds")
 	})
 }
 

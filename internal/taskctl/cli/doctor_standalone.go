@@ -45,7 +45,7 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
 	for _, w := range sources {
 		d.addSchedules(ctx, db, w.Fleet, w.Entity())
-		d.addBlockedKeys(ctx, db, w.Fleet, w.Entity())
+		d.addBlockedKeys(ctx, a, db, w.Fleet, w.Entity())
 	}
 	summary := fmt.Sprintf("doctor: %d checks of %d entities and containers%s", len(d.findings), len(d.checked), notChecked(d.findings))
 	if err := a.printChecks(d.findings, summary, "correct the listed settings; see docs/reference/existing-queues.md"); err != nil || len(d.checked) > 0 {
