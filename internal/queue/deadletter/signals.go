@@ -22,5 +22,5 @@ func (m Message) SignalWarning(o ReplayOptions) string {
 	if len(m.Claim.Signals) > 0 {
 		named = claim.NameSignals(m.Claim.Signals)
 	}
-	return "it starts over without " + cmp.Or(named, "the signals of its earlier rounds") + ": if a signal still applies, send it again with another idempotency key"
+	return "it starts over without " + cmp.Or(named, "the signals of its earlier rounds") + ": if a signal still applies, send it again with another idempotency key, and pause the type until then so that the task cannot overtake it"
 }
