@@ -51,22 +51,22 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"X3", "a failure without an effect keeps the key", "core/exclusive/rules.go",
-		`!c.HalfDone()`, `c.Effect() == journal.EffectCompensated`,
+		`!c.HalfDone()`, `c.Effect() == "compensated"`,
 		freeTest,
 	},
 	{
 		"X3", "a compensated failure keeps the key", "core/exclusive/rules.go",
-		`!c.HalfDone()`, `c.Effect() == journal.EffectNone`,
+		`!c.HalfDone()`, `c.Effect() == "none"`,
 		freeTest,
 	},
 	{
 		"X3", "a partial effect frees the key", "core/exclusive/rules.go",
-		`!c.HalfDone()`, `c.Effect() != journal.EffectUnknown`,
+		`!c.HalfDone()`, `c.Effect() != "unknown"`,
 		freeTest,
 	},
 	{
 		"X3", "an unknown effect frees the key", "core/exclusive/rules.go",
-		`!c.HalfDone()`, `c.Effect() != journal.EffectPartial`,
+		`!c.HalfDone()`, `c.Effect() != "partial"`,
 		freeTest,
 	},
 	{

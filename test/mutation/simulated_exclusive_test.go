@@ -28,11 +28,11 @@ var exclusiveHistoryMutants = []promiseMutant{
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "a failure without an effect keeps its exclusive key", file: "core/exclusive/rules.go",
-		original: `return !c.HalfDone()`, replacement: `return c.Effect() == journal.EffectCompensated`,
+		original: `return !c.HalfDone()`, replacement: `return c.Effect() == "compensated"`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "a compensated failure keeps its exclusive key", file: "core/exclusive/rules.go",
-		original: `return !c.HalfDone()`, replacement: `return c.Effect() == journal.EffectNone`,
+		original: `return !c.HalfDone()`, replacement: `return c.Effect() == "none"`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "APART", description: "a replay does not wait for its exclusive key", file: "core/exclusive/turn.go",
@@ -44,11 +44,11 @@ var exclusiveHistoryMutants = []promiseMutant{
 	}, "accounts"},
 	{mutant{
 		invariants: only + "APART", description: "a failure with a partial effect frees its exclusive key", file: "core/exclusive/rules.go",
-		original: `return !c.HalfDone()`, replacement: `return c.Effect() != journal.EffectUnknown`,
+		original: `return !c.HalfDone()`, replacement: `return c.Effect() != "unknown"`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "APART", description: "a failure with an unknown effect frees its exclusive key", file: "core/exclusive/rules.go",
-		original: `return !c.HalfDone()`, replacement: `return c.Effect() != journal.EffectPartial`,
+		original: `return !c.HalfDone()`, replacement: `return c.Effect() != "partial"`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "a cancelled task keeps its exclusive key although nothing may act", file: "core/claim/exclusive.go",
