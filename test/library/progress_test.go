@@ -298,3 +298,32 @@ func TestProgress_CanBeAddedToAWaitingWorkflow(t *testing.T) {
 		b.want("", done)
 	})
 }
+
+// A patch runs in front of a step that has had no effect. The values after it are new, although the function passed
+// them once without the patch.
+func TestProgress_FollowsAPatchInFrontOfARetriedStep(t *testing.T) {
+	inBranch(t, func(b *branch) {
+		b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
+			wf.SetProgress("ready")
+			return "", runReporting(wf, "ship", func(t reportingTask) error {
+				t.SetProgress("shipping")
+				return oneeffect.FromStatus(http.StatusTooManyRequests, nil, errors.New("the carrier is busy"))
+			})
+		})
+		b.submit("1", "")
+		b.wantProgress(time.Second, `"shipping"`)
+		slowly := func(reportingTask) error {
+			time.Sleep(time.Minute)
+			return nil
+		}
+		b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
+			if wf.Patched("check") {
+				_ = runReporting(wf, "check", slowly)
+			}
+			wf.SetProgress("ready")
+			return "", runReporting(wf, "ship", slowly)
+		})
+		b.wantHistory(5*time.Minute, "shipping ready")
+		b.want("", done)
+	})
+}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// progress names the feature whose workflows report the position of each instruction, before it and during its call.
+// progress names the feature whose workflows report how many instructions have run, before each and during its call.
 // A call that hangs then renews its lease early. The feature erases checks that an erase leaves no progress.
 const progress = "progress"
 
@@ -38,11 +38,22 @@ func (in interpreter) reportsAt(wf *goWorkflow, n int) bool {
 	return in.plan.has(progress) && !in.plan.Specs[wf.Payload.For].Program[n].Patch
 }
 
-// reporting makes the call of instruction n report a position between its own and the next.
-func (in interpreter) reporting(wf *goWorkflow, n int, call func(context.Context, goTask) (vendorResult, error)) func(context.Context, goTask) (vendorResult, error) {
+// ran counts the instructions that were not skipped. A position would not do as progress: when a patch runs in front of
+// a step that was already tried, the workflow itself comes to that step's position a second time.
+func (t trail) ran() (count float64) {
+	for _, outcome := range t {
+		if outcome != sawSkipped {
+			count++
+		}
+	}
+	return count
+}
+
+// reporting makes the call of instruction n report a value between those before and after it.
+func (in interpreter) reporting(wf *goWorkflow, n int, seen trail, call func(context.Context, goTask) (vendorResult, error)) func(context.Context, goTask) (vendorResult, error) {
 	return func(ctx context.Context, t goTask) (vendorResult, error) {
 		if in.reportsAt(wf, n) {
-			t.SetProgress(float64(n) + 0.5)
+			t.SetProgress(seen.ran() + 0.5)
 		}
 		return call(ctx, t)
 	}

@@ -125,7 +125,7 @@ func (in interpreter) run(wf *goWorkflow) (string, error) {
 			continue
 		}
 		if in.reportsAt(wf, n) {
-			wf.SetProgress(n)
+			wf.SetProgress(seen.ran())
 		}
 		outcome, err := in.execute(wf, i, n, name, &seen)
 		if seen = append(seen, outcome); err != nil && !i.Optional {
@@ -180,7 +180,7 @@ func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string,
 	if i.Lookup {
 		options = append(options, oneeffect.WithLookup(lookupOf(i.Step, n)))
 	}
-	result, err := oneeffect.RunStep(wf, name, idempotency, in.reporting(wf, n, callOf(i.Step, n, seen)), options...)
+	result, err := oneeffect.RunStep(wf, name, idempotency, in.reporting(wf, n, *seen, callOf(i.Step, n, seen)), options...)
 	if err != nil {
 		return sawRejected, err
 	}
