@@ -35,7 +35,7 @@ const (
 // TaskInfo is the state of a task of an existing queue.
 type TaskInfo struct {
 	ID     string            // the id of the task's claim, as in logs and taskctl
-	Ref    Ref               // addresses the task; zero if it is erased
+	Ref    Ref               // addresses the task, unless its key exceeds 1,024 bytes; zero if it is erased
 	Type   string            // the name of the handler; empty until the task's message has arrived
 	Labels map[string]string // see [WithLabels]
 	// UpdatedAt is the time of the last write to the task's claim, in whole seconds by the clock of Cosmos DB.
