@@ -299,31 +299,58 @@ func TestProgress_CanBeAddedToAWaitingWorkflow(t *testing.T) {
 	})
 }
 
-// A patch runs in front of a step that has had no effect. The values after it are new, although the function passed
-// them once without the patch.
+// A new patch sets aside a step that was tried without effect. The value before that step is old if the step comes next,
+// and new if another step has run in between (progress/P3).
 func TestProgress_FollowsAPatchInFrontOfARetriedStep(t *testing.T) {
-	inBranch(t, func(b *branch) {
-		b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
+	slowly := func(reportingTask) error {
+		time.Sleep(time.Minute)
+		return nil
+	}
+	ship := func(wf *reportingFlow) {
+		wf.SetProgress("ready")
+		_ = runReporting(wf, "ship", slowly)
+	}
+	for name, c := range map[string]struct {
+		patched func(*reportingFlow)
+		want    string
+	}{
+		"the same step": {ship, "shipping done"},
+		"two patches": {func(wf *reportingFlow) {
 			wf.SetProgress("ready")
-			return "", runReporting(wf, "ship", func(t reportingTask) error {
-				t.SetProgress("shipping")
-				return oneeffect.FromStatus(http.StatusTooManyRequests, nil, errors.New("the carrier is busy"))
+			wf.Patched("other")
+			ship(wf)
+		}, "shipping done"},
+		"a new step": {func(wf *reportingFlow) {
+			_ = runReporting(wf, "check", slowly)
+			ship(wf)
+		}, "shipping ready done"},
+		"a new sleep": {func(wf *reportingFlow) {
+			wf.SetProgress("resting")
+			wf.Sleep("rest", time.Minute)
+		}, "shipping resting done"},
+		"no step": {func(*reportingFlow) {}, "shipping done"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBranch(t, func(b *branch) {
+				b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
+					wf.SetProgress("ready")
+					return "", runReporting(wf, "ship", func(t reportingTask) error {
+						t.SetProgress("shipping")
+						return oneeffect.RetryAfter(time.Minute, errors.New("the carrier is busy"))
+					})
+				})
+				b.submit("1", "")
+				b.wantProgress(time.Second, `"shipping"`)
+				b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
+					if wf.Patched("change") {
+						c.patched(wf)
+					}
+					wf.SetProgress("done")
+					return "", nil
+				})
+				b.wantHistory(5*time.Minute, c.want)
+				b.want("", done)
 			})
 		})
-		b.submit("1", "")
-		b.wantProgress(time.Second, `"shipping"`)
-		slowly := func(reportingTask) error {
-			time.Sleep(time.Minute)
-			return nil
-		}
-		b.reportFromWorkflow(func(wf *reportingFlow) (string, error) {
-			if wf.Patched("check") {
-				_ = runReporting(wf, "check", slowly)
-			}
-			wf.SetProgress("ready")
-			return "", runReporting(wf, "ship", slowly)
-		})
-		b.wantHistory(5*time.Minute, "shipping ready")
-		b.want("", done)
-	})
+	}
 }

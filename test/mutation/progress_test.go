@@ -22,4 +22,9 @@ var progressMutants = []mutant{
 		` && current.Progress == ""`, ``,
 		"../test/library.TestProgress_DoesNotGoBackWhenAWorkflowRunsAgain",
 	},
+	{
+		"P3", "a patch makes the value before a retried step new", "core/worker/progress.go",
+		` && !f.mayRetryAfterPatch()`, ``,
+		"../test/library.TestProgress_FollowsAPatchInFrontOfARetriedStep",
+	},
 }
