@@ -2,35 +2,46 @@ package sim
 
 import (
 	"context"
+	"math"
 	"strconv"
+
+	"oneeffect/internal/message"
 )
 
 // progress names the feature whose workflows report how many instructions have run, before each and during its call.
 // A call that hangs then renews its lease early. The feature erases checks that an erase leaves no progress.
 const progress = "progress"
 
-const checkProgress = "PROGRESS" // within one run, a claim's progress never goes back (progress/P3)
+const checkProgress = "PROGRESS" // a claim's progress goes back only in the call that repeats a rejected step (progress/P3)
 
 func init() {
 	register(feature{
 		name: progress, chance: 0.5, requires: []string{workflows}, stage: stageScripts, ambient: true, checks: []string{checkProgress},
 		check: func(s *simulation) {
-			newest := map[string]*document{}
+			newest, repeats := map[string]string{}, map[string]bool{}
 			for _, c := range s.h.commits {
 				for _, v := range c.versions {
-					if v.doc == nil || v.doc.Progress == "" {
+					if v.doc == nil || v.container != "claims" {
 						continue
 					}
-					if before := newest[v.id]; before != nil && before.Run == v.doc.Run {
-						was, _ := strconv.ParseFloat(before.Progress, 64)
+					if before := newest[v.id]; before != v.doc.Progress && v.doc.Progress != "" { // a repair or an erase removes it
+						was, _ := strconv.ParseFloat(before, 64)
 						is, err := strconv.ParseFloat(v.doc.Progress, 64)
-						s.expect(checkProgress, err == nil && is >= was, "the progress of %s went from %s to %s", v.id, before.Progress, v.doc.Progress)
+						inCall := is != math.Floor(is)
+						s.expect(checkProgress, err == nil && (is >= was || repeats[v.id] && inCall), "the progress of %s went from %s to %s", v.id, before, v.doc.Progress)
+						repeats[v.id] = false
 					}
-					newest[v.id] = v.doc
+					newest[v.id], repeats[v.id] = v.doc.Progress, repeats[v.id] || v.doc.awaitsRejectedStep()
 				}
 			}
 		},
 	})
+}
+
+// awaitsRejectedStep reports whether a function has failed after a rejected step, which a replay then repeats. The
+// function may have reported the value after that step.
+func (d *document) awaitsRejectedStep() bool {
+	return d.Failure != nil && len(d.Plan) > 0 && (d.Failure.Reason == message.WorkflowFailed || d.Failure.Reason == message.DownstreamRejected)
 }
 
 // reportsAt reports whether instruction n sets progress. A patch does not: it may run after a later step that had no effect.
