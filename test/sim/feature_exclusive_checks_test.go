@@ -20,7 +20,7 @@ const (
 	checkFresh   = "FRESH"   // no other task calls between a read and a step that relies on it (exclusive/X7)
 	checkFreed   = "FREED"   // a task waits, or fails at its deadline, only behind a task that has its key (exclusive/X3)
 	checkCertain = "CERTAIN" // such a task has the effect "none" (exclusive/X6)
-	checkPatient = "PATIENT" // it fails only behind a holder that has had the key for its deadline (exclusive/X6)
+	checkPatient = "PATIENT" // it fails only behind a holder that has had the key for its deadline, or after a day in all (exclusive/X6)
 )
 
 // The counts of the feature: behind what a task has waited, and after what the next task has called.
@@ -283,6 +283,9 @@ func (s *simulation) checkKeyWait(old, next changeClaim, claims map[string][]cha
 func (s *simulation) checkPatience(failed changeClaim, holder, own []changeClaim) {
 	if len(holder) == 0 {
 		return // checkFreed reports that
+	}
+	if since := failed.Exclusive.Wait.Since; !since.IsZero() && failed.at.Sub(since) > 24*time.Hour-cancelDelayError {
+		return // a wait also ends after a day in all, as after a long pause
 	}
 	name, lastCall := failed.Origin.Key, 0
 	acquired := own[slices.IndexFunc(own, func(v changeClaim) bool { return v.Fence == failed.Fence })]
