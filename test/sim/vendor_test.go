@@ -171,7 +171,7 @@ type vendor struct {
 	sent      map[string]bool
 	read      uint64               // the last event that readOutgoing has seen
 	jumped    time.Duration        // the sum of the emulators' clock jumps that readOutgoing has seen
-	responded map[string]time.Time // for each task, when the last response to a call or poll was sent
+	responded map[string]time.Time // for each task, when the last response to a call, poll or lookup was sent
 	visits    []visit
 
 	minAttempts map[string]int // by idempotency key: the first attempt that may still apply it; see transact
@@ -323,7 +323,7 @@ func (v *vendor) respond(r *http.Request, request vendorRequest, sent moment, fa
 	if r.Method == http.MethodPost {
 		v.arrived(arrival{cmp.Or(request.Name, step.name), sent.at, sent.seq, request, did})
 	}
-	v.responded[request.For] = time.Now().Add(response.after)
+	v.responded[cmp.Or(request.For, r.URL.Query().Get("for"))] = time.Now().Add(response.after)
 	v.visits = append(v.visits, visit{r.RemoteAddr, request.For, step, visitKind(r), sent.at, time.Now().Add(response.after), response.status, did})
 	v.count(string(did))
 	v.hub.Record(control.Event{
