@@ -221,7 +221,7 @@ func (i *inspection) settled(e *control.Event, id string) {
 			i.violate("C7", "%s accepts %s, which has another payload, as a message of %s", e.Client, e.Key, id)
 		}
 	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "abandoned":
-		if !i.gone(e.Client) && !i.events.unreleased[e.Client+" "+e.Key] && !i.mayRelease(e) {
+		if !i.gone(e.Client) && !i.events.unreleased[e.Client+" "+e.Key] && !i.mayRelease(e) && !i.lostLinkAt(e) {
 			i.violate("W3", "%s abandons %s, which uses up a delivery, although it is not stopping", e.Client, e.Key)
 		}
 	case e.Entity == subscription && isOrchestrator(e.Client) && e.Disposition == "completed":
@@ -237,6 +237,22 @@ func (i *inspection) settled(e *control.Event, id string) {
 	case e.Entity == reservations && isProjector(e.Client):
 		i.stockSettled(e)
 	}
+}
+
+// lostLinkAt reports whether a fault has hit a worker's link at the instant of an abandon, and the worker has then
+// connected again. Only the link that delivered a message can release it, so a release under way becomes an abandon
+// (servicebus/S1).
+func (i *inspection) lostLinkAt(e *control.Event) bool {
+	faulted := false
+	for _, v := range i.h.events {
+		if v.Service == "servicebus" && v.Client == e.Client && v.At.Equal(e.At) && v.Seq > i.events.delivered[handle(e)] && v.Seq < e.Seq {
+			if faulted && v.Kind == "connected" {
+				return true
+			}
+			faulted = faulted || v.Kind == "rule-reached" && v.Entity == e.Entity
+		}
+	}
+	return false
 }
 
 // mayRelease reports whether a worker may abandon a message so that another worker gets it. That is allowed only
