@@ -166,11 +166,8 @@ func (s *simulation) observeStranded(r taskReport) {
 	// A task may wait at most 20 minutes for a different handler version, counted from its report in w.stranded.
 	// Restart that time if the task is not waiting for one. Also restart it if the task has nothing left to run,
 	// because the operator replays such a task only once, possibly before all workers have the new code.
-	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
-		w.stranded[r.id] = r
-	}
-	// Also restart the time if the task's message was lost, because no worker can continue until it is resent.
-	if v := s.claimsOf(r.id); len(v) > 0 && s.lostSince(v[len(v)-1].at, "") {
+	// And restart it if the task's message was lost, because no worker can continue until it is resent.
+	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() || s.messageDeleted(r.id) {
 		w.stranded[r.id] = r
 	}
 	first := w.stranded[r.id]
