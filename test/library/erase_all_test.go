@@ -84,7 +84,18 @@ func (b *branch) wantAdaGone() {
 
 // A crash before any request, and a repeat, leave nothing of the person (claim/C44).
 func TestEraseAll_RepeatFinishesAfterACrashAtAnyRequest(t *testing.T) {
-	interrupted := map[string]int{}
+	// Tasks are erased in parallel, so the nth request differs between runs, and a count of all requests can skip a rare
+	// one. Each kind of search and write is therefore also counted by itself.
+	for _, operation := range []string{"", "query", "batch", "replace", "delete", "peek", "cancel-scheduled", "complete"} {
+		crashes := crashEraseBeforeEach(t, operation)
+		if t.Logf("%d crashes before %q", crashes, operation); crashes == 0 && !t.Failed() {
+			t.Errorf("no crash came before a request %q", operation)
+		}
+	}
+}
+
+// crashEraseBeforeEach checks a crash and a repeat for each request of an operation, or of any if it is "".
+func crashEraseBeforeEach(t *testing.T, operation string) (crashes int) {
 	for n, crashed := 1, true; crashed && !t.Failed(); n++ {
 		inHousehold(t, func(h *household) {
 			b := &branch{household: h}
@@ -103,8 +114,8 @@ func TestEraseAll_RepeatFinishesAfterACrashAtAnyRequest(t *testing.T) {
 			}
 
 			var at control.Op
-			if at, crashed = b.crashEraseAt(n); crashed {
-				interrupted[at.Operation]++
+			if at, crashed = b.crashEraseAt(operation, n); crashed {
+				crashes++
 				b.pass(6 * time.Minute) // the locks of the crashed process expire
 				_, left, err := b.eraser("repeat").EraseAll(b.Context(), ofAda)
 				if err != nil || len(left) > 0 {
@@ -116,17 +127,12 @@ func TestEraseAll_RepeatFinishesAfterACrashAtAnyRequest(t *testing.T) {
 			}
 		})
 	}
-	t.Log("interrupted:", interrupted)
-	for _, operation := range []string{"query", "replace", "delete", "peek", "cancel-scheduled", "complete"} {
-		if interrupted[operation] == 0 {
-			t.Errorf("no crash came before a %s", operation)
-		}
-	}
+	return crashes
 }
 
-// crashEraseAt runs EraseAll in a process that dies before its nth request, if it makes that many.
-func (b *branch) crashEraseAt(n int) (at control.Op, crashed bool) {
-	rule := b.Arm(control.Rule{Match: control.Match{Client: "crashing"}, Nth: n, Do: "hold"})
+// crashEraseAt runs EraseAll in a process that dies before its nth request of an operation, if it makes that many.
+func (b *branch) crashEraseAt(operation string, n int) (at control.Op, crashed bool) {
+	rule := b.Arm(control.Rule{Match: control.Match{Client: "crashing", Operation: operation}, Nth: n, Do: "hold"})
 	ctx, end := context.WithCancel(b.Context())
 	result := make(chan error, 1)
 	go func() {
