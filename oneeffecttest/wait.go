@@ -163,7 +163,7 @@ func (s *System) beforeAlarm(d time.Duration) time.Duration {
 // that a task waits for a retry during that time, for example because its type is paused.
 func (s *System) idleFor() (idle time.Duration, retrying bool) {
 	s.t.Helper()
-	until := s.documents.idleUntil()
+	changes, until := s.backlog.changes.Load(), s.documents.idleUntil()
 	if !s.unfinished() && s.alarm.After(until) {
 		until = s.alarm
 	}
@@ -196,6 +196,9 @@ func (s *System) idleFor() (idle time.Duration, retrying bool) {
 			}
 		}
 		retrying = retrying || slices.ContainsFunc(scheduled, func(m *azservicebus.ReceivedMessage) bool { return isRetry(m) && !waiters[*m.SequenceNumber] })
+	}
+	if s.backlog.changes.Load() != changes { // a task may have stored a row since the rows were counted
+		return s.idleFor()
 	}
 	return s.beforeAlarm(max(until.Sub(s.hub.Now()), 0)), retrying
 }
