@@ -19,6 +19,7 @@ const (
 	Fifth   = "30e376bd"
 	Sixth   = "3946bc4d"
 	Seventh = "29a8ff33"
+	Eighth  = "ec7679ab"
 )
 
 // commands returns the packages that Build compiles for a release.
