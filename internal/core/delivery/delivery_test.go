@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/message"
 )
 
 func TestSettlement_Constructors(t *testing.T) {
@@ -59,16 +58,6 @@ func TestBrokerNow_IgnoresClockSkew(t *testing.T) {
 			t.Errorf("seven minutes later %v, want %v", got, want)
 		}
 	})
-}
-
-func TestEffect_String(t *testing.T) {
-	for effect, want := range map[message.Effect]string{
-		0: "undecided", message.EffectApplied: "applied", message.EffectNotApplied: "not applied", message.EffectUnknown: "unknown",
-	} {
-		if got := effect.String(); got != want {
-			t.Errorf("effect %d is %q, want %q", effect, got, want)
-		}
-	}
 }
 
 func TestHold_DoublesUpToLimit(t *testing.T) {

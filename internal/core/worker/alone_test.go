@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
@@ -45,8 +46,8 @@ func TestAlone_IsRequestedWithoutAWrite(t *testing.T) {
 					time.Sleep(6 * time.Minute)
 				}
 				if succeed := b.respond; c.released {
-					b.respond = func(context.Context, message.Call) message.Outcome {
-						return message.Outcome{Effect: message.EffectUnknown, Retry: true}
+					b.respond = func(context.Context, handler.Call) handler.Outcome {
+						return handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}
 					}
 					time.Sleep(b.deliver(t.Context(), 1).Delay + time.Second)
 					b.respond = succeed

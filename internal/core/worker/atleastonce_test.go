@@ -15,10 +15,7 @@ import (
 // leaves its unanswered call unknown (worker/W13).
 func TestAtLeastOnce_OutlastsTheKeyWindow(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.steps("charge", "mail", "record")
-		h := handler.Adapt(b)
-		h.Steps[1].AtLeastOnce, h.Steps[1].KeyWindow = true, 0
-		b.Handlers["t"], b.adapted = h, b.declared
+		b.atLeastOnce(0, "charge", "mail", "record")
 		b.script(succeeded, rejected)
 		b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectPartial, 2)
 		b.script(timedOut, rejected)
@@ -32,19 +29,19 @@ func TestAtLeastOnce_OutlastsTheKeyWindow(t *testing.T) {
 
 // If the handler declares its attempts, no cause of an unknown outcome lets a run make more calls (worker/W14).
 func TestAtLeastOnce_EveryUnknownOutcomeSpendsATry(t *testing.T) {
-	unavailable := message.Outcome{Effect: message.EffectUnknown, Status: 503, Retry: true, Free: true}
+	unavailable := handler.Outcome{Kind: handler.Unknown, Retry: handler.Free, Report: handler.Report{Status: 503}}
 	for name, c := range map[string]struct {
 		attempts int // 0 is the default
-		mail     []message.Outcome
+		mail     []handler.Outcome
 		reason   string
 	}{
-		"503":                   {2, []message.Outcome{unavailable, unavailable}, message.AttemptsExhausted},
-		"a crash":               {1, []message.Outcome{crashed}, message.AttemptsExhausted},
-		"a crash, then timeout": {2, []message.Outcome{crashed, timedOut}, message.AttemptsExhausted},
-		"timeout, then a crash": {2, []message.Outcome{timedOut, crashed}, message.AttemptsExhausted},
-		"a crash with one left": {2, []message.Outcome{crashed, succeeded}, ""},
-		"429 has no effect":     {2, []message.Outcome{timedOut, throttled, throttled, succeeded}, ""},
-		"not declared":          {0, append(slices.Repeat([]message.Outcome{unavailable}, 9), succeeded), ""},
+		"503":                   {2, []handler.Outcome{unavailable, unavailable}, message.AttemptsExhausted},
+		"a crash":               {1, []handler.Outcome{crashed}, message.AttemptsExhausted},
+		"a crash, then timeout": {2, []handler.Outcome{crashed, timedOut}, message.AttemptsExhausted},
+		"timeout, then a crash": {2, []handler.Outcome{timedOut, crashed}, message.AttemptsExhausted},
+		"a crash with one left": {2, []handler.Outcome{crashed, succeeded}, ""},
+		"429 has no effect":     {2, []handler.Outcome{timedOut, throttled, throttled, succeeded}, ""},
+		"not declared":          {0, append(slices.Repeat([]handler.Outcome{unavailable}, 9), succeeded), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -81,11 +78,9 @@ func TestAtLeastOnce_UnsavedResultSpendsATry(t *testing.T) {
 // atLeastOnce declares steps, of which "mail" is at least once. With 0 attempts, the handler declares none.
 func (b *env) atLeastOnce(attempts int, names ...string) {
 	b.steps(names...)
-	h := handler.Adapt(b)
-	mail := &h.Steps[slices.Index(names, "mail")]
+	mail := &b.handler.Steps[slices.Index(names, "mail")]
 	mail.AtLeastOnce, mail.KeyWindow = true, 0
 	if attempts > 0 {
-		h.Retry.Attempts, h.Retry.Declared = attempts, true
+		b.handler.Retry.Attempts, b.handler.Retry.Declared = attempts, true
 	}
-	b.Handlers["t"], b.adapted = h, b.declared
 }

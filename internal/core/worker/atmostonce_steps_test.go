@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -22,10 +23,12 @@ func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b 
 		t.Run(step, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("-charge", "-print", "record", "-post")
-				for i := range b.declared.Steps {
-					b.declared.Steps[i].Lookup = lookup
+				for i := range b.handler.Steps {
+					if lookup {
+						b.handler.Steps[i].Lookup = b.query
+					}
 				}
-				b.script(append(slices.Repeat(outcomes{succeeded}, before), message.Outcome{Effect: message.EffectApplied, Description: crashed.Description}, succeeded)...)
+				b.script(append(slices.Repeat(outcomes{succeeded}, before), handler.Outcome{Kind: handler.Applied, Report: handler.Report{Description: crashed.Description}}, succeeded)...)
 				b.deliver(t.Context(), 1)
 				test(t, b, step, before+1)
 			})

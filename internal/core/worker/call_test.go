@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 
@@ -24,14 +25,14 @@ var starting = control.Match{Operation: "replace", Body: map[string]any{"/callSt
 func TestAtMostOnce_CallFollowsCallStarted(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()
-		b.respond = func(_ context.Context, c message.Call) message.Outcome {
+		b.respond = func(_ context.Context, c handler.Call) handler.Outcome {
 			if current := b.stored(); !current.Pending.CallStarted || current.Plan.Idempotent {
 				t.Errorf("during the call the claim has callStarted %t, idempotent %t", current.Pending.CallStarted, current.Plan.Idempotent)
 			}
 			if c.Key != "" {
 				t.Errorf("a key %q for a downstream that honours none", c.Key)
 			}
-			return message.Outcome{Effect: message.EffectApplied}
+			return handler.Outcome{Kind: handler.Applied}
 		}
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || len(b.calls) != 1 {
 			t.Errorf("%s after %d calls", s.Action, len(b.calls))
@@ -123,12 +124,12 @@ func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) {
 	for _, asserted := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.nonIdempotent()
-			b.respond = func(context.Context, message.Call) message.Outcome {
-				return message.Outcome{Effect: message.EffectUnknown}
+			b.respond = func(context.Context, handler.Call) handler.Outcome {
+				return handler.Outcome{Kind: handler.Unknown}
 			}
 			b.deliver(t.Context(), 1)
-			b.respond = func(context.Context, message.Call) message.Outcome {
-				return message.Outcome{Effect: message.EffectApplied}
+			b.respond = func(context.Context, handler.Call) handler.Outcome {
+				return handler.Outcome{Kind: handler.Applied}
 			}
 			s := b.deliverTask(t.Context(), message.Task{
 				ExecutionID: "82f3", Run: 2, Type: "t", Payload: jsontext.Value(`{}`), Asserted: asserted,
@@ -149,18 +150,18 @@ func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) {
 // Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
 func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) {
 	for _, test := range []struct {
-		outcome message.Outcome
+		outcome handler.Outcome
 		reason  string
 		effect  string
 	}{
-		{message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DownstreamRejected, journal.EffectNone},
-		{message.Outcome{Effect: message.EffectUnknown, Retry: true}, message.OutcomeUnknown, journal.EffectUnknown},
-		{message.Outcome{}, message.OutcomeUnknown, journal.EffectUnknown},
+		{handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free}, message.DownstreamRejected, journal.EffectNone},
+		{handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}, message.OutcomeUnknown, journal.EffectUnknown},
+		{handler.Outcome{}, message.OutcomeUnknown, journal.EffectUnknown},
 	} {
-		t.Run(test.outcome.Effect.String(), func(t *testing.T) {
+		t.Run(test.outcome.Kind.String(), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.nonIdempotent()
-				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
+				b.respond = func(context.Context, handler.Call) handler.Outcome { return test.outcome }
 				s := b.deliver(t.Context(), 1)
 				if s.Action != delivery.DeadLetter || s.Reason != test.reason || len(b.calls) != 1 {
 					t.Errorf("%s %s after %d calls, want it dead-lettered as %s after 1", s.Action, s.Reason, len(b.calls), test.reason)
@@ -180,7 +181,7 @@ func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) {
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestKeyWindow_SkipsLongerCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = b.KeyWindowMargin + b.declared.Timeout
+		b.handler.Steps[0].KeyWindow = b.KeyWindowMargin + b.handler.Steps[0].Timeout
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != message.KeyWindowPassed || len(b.calls) > 0 {
 			t.Errorf("%s %s after %d calls, want it dead-lettered as %s after none", s.Action, s.Reason, len(b.calls), message.KeyWindowPassed)
 		}
@@ -191,9 +192,9 @@ func TestKeyWindow_SkipsLongerCall(t *testing.T) {
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestKeyWindow_NoCallAfterExpiry(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = time.Hour
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true}
+		b.handler.Steps[0].KeyWindow = time.Hour
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.Unknown, Retry: handler.Free}
 		}
 		begun := time.Now()
 		s := b.deliver(t.Context(), 1)
@@ -214,17 +215,17 @@ func TestKeyWindow_NoCallAfterExpiry(t *testing.T) {
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestKeyWindow_LimitsRetryAfter(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = time.Hour
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true, After: 2 * time.Hour}
+		b.handler.Steps[0].KeyWindow = time.Hour
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.Unknown, Retry: handler.Free, After: 2 * time.Hour}
 		}
 		s := b.deliver(t.Context(), 1)
 		if s.Action != delivery.ScheduleRetry || s.Delay < 40*time.Minute || s.Delay > 45*time.Minute {
 			t.Fatalf("%s after %v, want it retried later to the end of the window less its margin of a quarter of an hour", s.Action, s.Delay)
 		}
 		time.Sleep(s.Delay)
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectApplied}
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.Applied}
 		}
 		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s, want it completed by the last call", s.Action, s.Reason)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -37,7 +38,7 @@ func TestCancel_WaitingTaskMakesNoCall(t *testing.T) {
 func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) {
 	for _, test := range []struct {
 		steps   string
-		outcome message.Outcome
+		outcome handler.Outcome
 		effect  string
 	}{
 		{"", succeeded, journal.EffectApplied},
@@ -50,7 +51,7 @@ func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) {
 	} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(test.steps)
-			b.respond = func(context.Context, message.Call) message.Outcome {
+			b.respond = func(context.Context, handler.Call) handler.Outcome {
 				b.cancel(1)
 				return b.next(&outcomes{test.outcome})
 			}
@@ -76,8 +77,8 @@ func TestCancel_InterruptsOnlyAnIdempotentCall(t *testing.T) {
 	for steps, effect := range map[string]string{"": journal.EffectUnknown, "-": journal.EffectApplied} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
-			b.declared.Timeout = time.Hour
-			b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+			b.handler.Steps[0].Timeout = time.Hour
+			b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 				b.cancel(1)
 				if errors.Is(message.Pause(ctx, b.Claims.Lease/3+time.Second), ErrCancelled) {
 					return timedOut

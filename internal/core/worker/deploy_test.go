@@ -9,6 +9,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -22,13 +23,11 @@ func (b *env) deploy(list string) {
 		names, plans = append(names, name), append(plans, plan)
 	}
 	if list == "" || list == "-" {
-		b.steps(list + "only")
-		b.declared.Steps = nil
-		return
+		names = []string{list}
 	}
 	b.steps(names...)
 	for i, plan := range plans {
-		b.declared.Steps[i].Plan = plan
+		b.handler.Steps[i].Digest = plan
 	}
 }
 
@@ -64,7 +63,7 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) {
 					b.wantWaiting(claim.WaitHandlerChanged)
 					if rollback {
 						b.deploy(test.before)
-						b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.declared.Calls())+1)
+						b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.handler.Steps)+1)
 						return
 					}
 					from, start := b.hub.Last(), time.Now()
@@ -82,7 +81,7 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) {
 func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 	for name, test := range map[string]struct {
 		before, after string
-		first         message.Outcome
+		first         handler.Outcome
 	}{
 		"step appended":                     {"a", "a b", timedOut},
 		"non-idempotent step appended":      {"a", "a -b", timedOut},
@@ -96,8 +95,8 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 				b.script(test.first)
 				b.deliver(t.Context(), 1)
 				b.deploy(test.after)
-				b.declared.Steps[0].Timeout /= 2
-				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.declared.Calls())+1)
+				b.handler.Steps[0].Timeout /= 2
+				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.handler.Steps)+1)
 			})
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
@@ -22,8 +23,8 @@ import (
 // Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
 func TestEffect_AccountsForEveryAttempt(t *testing.T) {
-	conflict := message.Outcome{Effect: message.EffectNotApplied, Status: 409, Conflict: true}
-	noToken := message.Outcome{Effect: message.EffectNotApplied, NoCall: true, Retry: true, Free: true}
+	conflict := handler.Outcome{Kind: handler.NotApplied, Cause: handler.Conflict, Report: handler.Report{Status: 409}}
+	noToken := handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free, Cause: handler.NotSent}
 	for name, test := range map[string]struct {
 		steps          string
 		script         outcomes
@@ -38,13 +39,13 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) {
 		"conflict after a timeout": {"", outcomes{timedOut, conflict, succeeded}, "", journal.EffectApplied},
 		"conflicts spend attempts": {"", outcomes{timedOut, conflict, conflict, conflict}, message.AttemptsExhausted, journal.EffectUnknown},
 		"no token is no call":      {"-", outcomes{noToken, succeeded}, "", journal.EffectApplied},
-		"no request can be built":  {"-", outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.InvalidPayload, journal.EffectNone},
+		"no request can be built":  {"-", outcomes{{Kind: handler.NotApplied, Cause: handler.NotSent}}, message.InvalidPayload, journal.EffectNone},
 		"accepted without a poll":  {"-", outcomes{accepted}, message.OutcomeUnknown, journal.EffectUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.deploy(test.steps)
-				b.declared.Attempts = 4
+				b.handler.Retry.Attempts = 4
 				b.script(test.script...)
 				b.wantEnd(taskOfRun(1), test.reason, test.effect, len(test.script))
 				for _, c := range b.calls {
@@ -72,7 +73,7 @@ func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) {
 // its deadline with the effect "none" (claim/C13).
 func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = 30 * time.Minute
+		b.handler.Steps[0].KeyWindow = 30 * time.Minute
 		b.script(throttled)
 		if s, c := b.drain(taskOfRun(1)), b.stored(); s.Reason != message.DeadlinePassed || c.Effect() != journal.EffectNone {
 			t.Errorf("%s, effect %s", s.Reason, c.Effect())
@@ -84,7 +85,7 @@ func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) {
 func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) {
 	for _, test := range []struct {
 		steps string
-		first message.Outcome
+		first handler.Outcome
 		after time.Duration
 		safe  bool
 	}{
@@ -97,7 +98,7 @@ func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) {
 	} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(test.steps)
-			b.declared.Attempts = 1
+			b.handler.Retry.Attempts = 1
 			b.script(test.first, succeeded)
 			b.drain(taskOfRun(1))
 			time.Sleep(test.after)
@@ -112,9 +113,9 @@ func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) {
 
 // Invariant claim/C14: a replay gets a new key only on request, and only if the failed step was not applied.
 func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) {
-	stored := message.Outcome{Effect: message.EffectNotApplied, StoredRejection: true}
+	stored := handler.Outcome{Kind: handler.NotApplied, Cause: handler.Stored}
 	for _, test := range []struct {
-		first message.Outcome
+		first handler.Outcome
 		needs claim.Eligibility
 		key   string
 	}{{throttled, claim.ReplayNeedsNewKey, " 82f3/key/2"}, {timedOut, claim.ReplayNeedsAssertion, " 82f3"}} {
@@ -140,11 +141,11 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		b.steps("a")
 		script := outcomes{
-			{Effect: message.EffectUnknown, Retry: true, Status: 500, Description: "500", Excerpt: strings.Repeat("secret", 1000)},
-			{Effect: message.EffectApplied, Status: 200, Warning: "no /id"},
+			{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Status: 500, Description: "500", Excerpt: strings.Repeat("secret", 1000)}},
+			{Kind: handler.Applied, Report: handler.Report{Status: 200, Warning: "no /id"}},
 		}
 		want := []claim.CallRecord{{Step: "a", Status: 500, Ms: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…", Sent: wire.Sent{Key: "82f3/a"}}}
-		b.respond = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
 			time.Sleep(time.Second)
 			return b.next(&script)
 		}
@@ -166,7 +167,7 @@ func TestResults_AreStoredExactly(t *testing.T) {
 	for _, value := range []string{`{"z":10.50,"a":"\"1.0"}`, `[9007199254740993]`, `1E2`, `-0`, `0.1234567890123456789`, strings.Repeat("[", 200) + strings.Repeat("]", 200)} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", "b")
-			result := message.Outcome{Effect: message.EffectApplied, Value: jsontext.Value(value)}
+			result := handler.Outcome{Kind: handler.Applied, Result: handler.Result{Value: jsontext.Value(value)}}
 			b.script(result, timedOut, result)
 			c := b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3)
 			if retried := b.calls[2].Results["a"].Value; string(retried) != value || string(c.Result.Value) != value {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"reflect"
-	"slices"
-	"sync"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,25 +28,32 @@ type env struct {
 	hub     *control.Hub
 	fixture *fixture.Fixture
 
-	adapting sync.Mutex
-	adapted  message.Declaration // the declaration from which Handlers was last built
-
-	declared  message.Declaration
-	respond   func(ctx context.Context, c message.Call) message.Outcome
+	handler   *handler.Handler // the handler of type "t", which all of the test's workers share
+	respond   func(ctx context.Context, c handler.Call) handler.Outcome
 	queries   []message.Call    // polls and lookups
-	replies   []message.Outcome // the outcomes of the polls and lookups; the last one repeats
+	replies   []handler.Outcome // the outcomes of the polls and lookups; the last one repeats
 	calls     []message.Call
 	published []message.Message
 }
 
-func (b *env) Declaration() message.Declaration { return b.declared }
-
-func (b *env) Call(ctx context.Context, c message.Call) message.Outcome {
+func (b *env) call(ctx context.Context, c handler.Call) handler.Outcome {
 	b.calls = append(b.calls, c)
 	return b.respond(ctx, c)
 }
 
+// step returns a step that makes the scripted call. It is non-idempotent if "-" precedes its name.
+func (b *env) step(name string) handler.Step {
+	name, keyless := strings.CutPrefix(name, "-")
+	s := handler.Step{Name: name, Timeout: 20 * time.Second, Call: b.call}
+	if !keyless {
+		s.Idempotent, s.KeyWindow, s.Route.Form = true, 24*time.Hour, handler.Bare
+	}
+	return s
+}
+
 const storeTimeout = 10 * time.Second
+
+var retryPolicy = handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}
 
 // withEnv runs a test in virtual time. By default the handler is idempotent and succeeds.
 func withEnv(t *testing.T, test func(t *testing.T, b *env)) {
@@ -56,14 +61,11 @@ func withEnv(t *testing.T, test func(t *testing.T, b *env)) {
 	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}}, func(t *testing.T, f *fixture.Fixture) {
 		b := &env{
 			t: t, hub: f.Hub, fixture: f,
-			declared: message.Declaration{
-				Type: "t", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second,
-				Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
-			},
-			respond: func(context.Context, message.Call) message.Outcome {
-				return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
+			respond: func(context.Context, handler.Call) handler.Outcome {
+				return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1"}}
 			},
 		}
+		b.handler = &handler.Handler{Type: "t", Steps: []handler.Step{b.step("")}, Retry: retryPolicy}
 		b.Worker = b.another("worker-1")
 		test(t, b)
 	})
@@ -84,7 +86,7 @@ func (b *env) another(name string) *Worker {
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Decode:   DecodeTask,
-		Handlers: map[string]*handler.Handler{"t": handler.Adapt(b)},
+		Handlers: map[string]*handler.Handler{"t": b.handler},
 		Publish: func(_ context.Context, m message.Message) error {
 			b.published = append(b.published, m)
 			return nil
@@ -94,21 +96,10 @@ func (b *env) another(name string) *Worker {
 	}
 }
 
-// Handle passes a delivery to the worker. It first rebuilds the handler if the test has changed b.declared.
-func (b *env) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	b.adapting.Lock()
-	if b.Handlers != nil && !reflect.DeepEqual(b.adapted, b.declared) {
-		b.Handlers = map[string]*handler.Handler{"t": handler.Adapt(b)}
-		b.adapted = b.declared
-		b.adapted.Steps = slices.Clone(b.declared.Steps)
-	}
-	b.adapting.Unlock()
-	return b.Worker.Handle(ctx, d)
-}
-
 // nonIdempotent declares that the downstream accepts no idempotency key.
 func (b *env) nonIdempotent() {
-	b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1
+	s := &b.handler.Steps[0]
+	s.Idempotent, s.KeyWindow, s.Route.Form, b.handler.Retry.Attempts = false, 0, "", 1
 }
 
 // onExistingQueue makes the worker treat its tasks as messages of an existing queue.

@@ -15,19 +15,10 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// clerk is a handler that prints its calls.
-type clerk struct{}
-
-func (clerk) Declaration() message.Declaration {
-	return message.Declaration{
-		Type: "customer.create", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second,
-		Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
-	}
-}
-
-func (clerk) Call(_ context.Context, c message.Call) message.Outcome {
+// printCall is a call that only prints its key.
+func printCall(_ context.Context, c handler.Call) handler.Outcome {
 	fmt.Println("call with key", c.Key)
-	return message.Outcome{Effect: message.EffectApplied, Ref: "/customers/7"}
+	return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/customers/7"}}
 }
 
 // A task completes, but its settlement is lost and it is delivered again. The second delivery
@@ -36,13 +27,17 @@ func ExampleWorker_Handle() {
 	f := fixture.ForExample(fixture.Options{})
 	defer f.Close()
 	ctx := context.Background()
+	create := handler.Handler{
+		Type:  "customer.create",
+		Steps: []handler.Step{{Idempotent: true, KeyWindow: 24 * time.Hour, Call: printCall}},
+	}
 	w := &worker.Worker{
 		Claims: &claim.Manager{
 			Store: f.OpenCosmos("worker-1").Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Decode:   worker.DecodeTask,
-		Handlers: map[string]*handler.Handler{"customer.create": handler.Adapt(clerk{})},
+		Handlers: map[string]*handler.Handler{create.Type: create.WithDefaults()},
 		Publish: func(_ context.Context, m message.Message) error {
 			fmt.Println("publish", m.ID)
 			return nil

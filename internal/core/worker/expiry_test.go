@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -91,12 +92,12 @@ func TestExpiry_BarsAFirstCallThatWaited(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps(c.steps...)
 			sent := 0
-			b.respond = func(_ context.Context, call message.Call) message.Outcome {
+			b.respond = func(_ context.Context, call handler.Call) handler.Outcome {
 				if len(b.calls) == len(c.steps) {
 					time.Sleep(3 * time.Second)
 				}
 				if call.Barred != nil && call.Barred() != "" {
-					return message.Outcome{Effect: message.EffectNotApplied, NoCall: true, Retry: true, Free: true}
+					return handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free, Cause: handler.NotSent}
 				}
 				sent++
 				return succeeded
@@ -134,7 +135,7 @@ func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps(c.steps...)
-				b.declared.Steps[0].Polls, b.replies = true, outcomes{pending, pending, succeeded}
+				b.handler.Steps[0].Poll, b.replies = b.query, outcomes{pending, pending, succeeded}
 				b.script(c.calls...)
 				expiry := b.expiring(time.Second)
 				for _, message := range []string{"the message", "its expired duplicate"} {

@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
@@ -23,7 +24,7 @@ func (b *env) T() *testing.T                      { return b.t }
 func (b *env) Hub() *control.Hub                  { return b.hub }
 func (b *env) Calls() []message.Call              { return b.calls }
 func (b *env) CallList() []string                 { return b.callList() }
-func (b *env) Script(outcomes ...message.Outcome) { b.script(outcomes...) }
+func (b *env) Script(outcomes ...handler.Outcome) { b.script(outcomes...) }
 func (b *env) Another(name string) *Worker        { return b.another(name) }
 func (b *env) Arm(r control.Rule)                 { b.arm(r) }
 

@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/worker"
 	"oneeffect/internal/message"
@@ -40,7 +41,7 @@ func TestFormer_DecidesTheTask(t *testing.T) {
 	const misread, corrected = `{"n":9007199254740993,"s":"Ã©"}`, `{"s":"é"}`
 	for _, test := range []struct {
 		name         string
-		first        message.Outcome // the outcome of the first call, which is made under the former claim id
+		first        handler.Outcome // the outcome of the first call, which is made under the former claim id
 		id           string          // the current claim id; the former id is "old"
 		former       former.Claim
 		run          int

@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 
@@ -22,16 +23,16 @@ import (
 func TestPublish_RepeatedByNextDelivery(t *testing.T) {
 	for _, test := range []struct {
 		what    string
-		outcome message.Outcome
+		outcome handler.Outcome
 		event   string
 		end     delivery.Action
 	}{
-		{"completion", message.Outcome{Effect: message.EffectApplied}, "82f3/completed", delivery.Complete},
-		{"failure", message.Outcome{Effect: message.EffectNotApplied, Description: "422"}, "82f3/failed/1", delivery.DeadLetter},
+		{"completion", handler.Outcome{Kind: handler.Applied}, "82f3/completed", delivery.Complete},
+		{"failure", handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "422"}}, "82f3/failed/1", delivery.DeadLetter},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
-				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
+				b.respond = func(context.Context, handler.Call) handler.Outcome { return test.outcome }
 				publish := b.Publish
 				b.Publish = func(context.Context, message.Message) error { return message.ErrUnknown }
 				begun := time.Now()
@@ -58,14 +59,14 @@ func TestShutdown_CancelsCallAndReleasesClaim(t *testing.T) {
 		ctx, stop := context.WithCancelCause(t.Context())
 		stopping := errors.New("stopping")
 		answer := b.respond
-		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 			stop(stopping)
 			<-ctx.Done()
-			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Description: context.Cause(ctx).Error()}
+			return handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Description: context.Cause(ctx).Error()}}
 		}
 		begun := time.Now()
 		s := b.deliver(ctx, 1)
-		if took := time.Since(begun); took >= b.declared.Timeout {
+		if took := time.Since(begun); took >= b.handler.Steps[0].Timeout {
 			t.Errorf("it took %v, want the call to end when the process stops", took)
 		}
 		c := b.stored()
@@ -90,15 +91,15 @@ func TestTakeover_CancelsCallAndDropsResult(t *testing.T) {
 		other := &claim.Manager{Store: b.Claims.Store, Process: "worker-2/77aa", Timeout: storeTimeout, Policy: b.Claims.Policy}
 		var theirs *claim.Lease
 		var err error
-		b.declared.Timeout = 4 * time.Minute
-		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.handler.Steps[0].Timeout = 4 * time.Minute
+		b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 			b.hub.Jump(10 * time.Minute) // expires the lease by the clock of Cosmos DB
 			theirs, err = b.acquireWith(t.Context(), other)
 			<-ctx.Done()
 			if !errors.Is(context.Cause(ctx), claim.ErrLost) {
 				t.Errorf("the call ends with %v, want %v", context.Cause(ctx), claim.ErrLost)
 			}
-			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/of-a-zombie"}
+			return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/of-a-zombie"}}
 		}
 		begun := time.Now()
 		s := b.deliver(t.Context(), 1)
@@ -106,7 +107,7 @@ func TestTakeover_CancelsCallAndDropsResult(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer theirs.Close()
-		if took := time.Since(begun); took >= b.declared.Timeout {
+		if took := time.Since(begun); took >= b.handler.Steps[0].Timeout {
 			t.Errorf("it took %v, want no longer than to the next renewal", took)
 		}
 		if s.Action != delivery.ScheduleRetry || len(b.published) > 0 {
@@ -130,14 +131,14 @@ func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2").Claims
 		var err error
-		b.respond = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
 			b.hub.Jump(10 * time.Minute) // expires the lease by the clock of Cosmos DB
 			var theirs *claim.Lease
 			if theirs, err = b.acquireWith(t.Context(), other); err == nil {
 				_, err = theirs.Release(t.Context(), journal.Pause{})
 				theirs.Close()
 			}
-			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
+			return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1"}}
 		}
 		s := b.deliver(t.Context(), 1)
 		if err != nil {
@@ -233,8 +234,8 @@ func TestBackoff_GrowsWithConsecutiveFailures(t *testing.T) {
 					t.Fatal(err)
 				}
 				task.Type = "t"
-				b.respond = func(context.Context, message.Call) message.Outcome {
-					return message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}
+				b.respond = func(context.Context, handler.Call) handler.Outcome {
+					return handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free}
 				}
 				if s = b.deliverRetry(t.Context(), task, s); s.Action != delivery.ScheduleRetry || s.ConsecutiveFailures != 0 {
 					t.Errorf("%s, %d consecutive failures: want it retried later, and no failures", s.Action, s.ConsecutiveFailures)
@@ -253,18 +254,18 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) {
 		what     string
 		taskType string
 		store    int // the status of Cosmos DB's error, if any
-		outcome  message.Outcome
+		outcome  handler.Outcome
 	}{
-		{"the downstream asks for two days", "t", 0, message.Outcome{Effect: message.EffectUnknown, Retry: true, After: 48 * time.Hour}},
-		{"Cosmos DB is down", "t", http.StatusForbidden, message.Outcome{}},
-		{"the type is not known", "of-a-newer-worker", 0, message.Outcome{}},
+		{"the downstream asks for two days", "t", 0, handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, After: 48 * time.Hour}},
+		{"Cosmos DB is down", "t", http.StatusForbidden, handler.Outcome{}},
+		{"the type is not known", "of-a-newer-worker", 0, handler.Outcome{}},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				if test.store != 0 {
 					b.arm(control.Rule{Do: "answer", Status: test.store})
 				}
-				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
+				b.respond = func(context.Context, handler.Call) handler.Outcome { return test.outcome }
 				// The deadline has passed, so only a failure that counts towards the retry limit is still retried.
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: test.taskType, Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(left)}
 				s := b.deliverRetry(t.Context(), task, delivery.Settlement{ConsecutiveFailures: 20})
@@ -289,18 +290,18 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) {
 func TestRetry_AlwaysEnds(t *testing.T) {
 	for _, test := range []struct {
 		what        string
-		outcome     message.Outcome
+		outcome     handler.Outcome
 		reason      string
 		calls       int           // the minimum number of calls
 		after, upTo time.Duration // the earliest and latest time at which the retries may end
 	}{
-		{"it cannot be reached", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DeadlinePassed, 10, time.Hour, time.Hour + 7*time.Minute},
-		{"it asks for more time than there is", message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true, After: 5 * time.Hour}, message.DeadlinePassed, 1, 0, time.Minute},
-		{"it never responds", message.Outcome{Effect: message.EffectUnknown, Retry: true}, message.AttemptsExhausted, 8, time.Minute, time.Hour},
+		{"it cannot be reached", handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free}, message.DeadlinePassed, 10, time.Hour, time.Hour + 7*time.Minute},
+		{"it asks for more time than there is", handler.Outcome{Kind: handler.Unknown, Retry: handler.Free, After: 5 * time.Hour}, message.DeadlinePassed, 1, 0, time.Minute},
+		{"it never responds", handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}, message.AttemptsExhausted, 8, time.Minute, time.Hour},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
-				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
+				b.respond = func(context.Context, handler.Call) handler.Outcome { return test.outcome }
 				begun := time.Now()
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`), Deadline: begun.Add(time.Hour), NotAfter: begun.Add(21 * 24 * time.Hour)}
 				s := b.deliverTask(t.Context(), task, 1)

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -24,7 +25,7 @@ func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	for _, prompt := range []bool{false, true} {
 		t.Run(fmt.Sprintf("prompt %t", prompt), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
-				b.declared.Prompt = prompt
+				b.handler.Steps[0].HonoursContext = prompt
 				test(t, b)
 			})
 		})
@@ -43,7 +44,7 @@ func TestPanic_EndsOnlyItsCall(t *testing.T) {
 				if !test.keyed {
 					b.nonIdempotent()
 				}
-				b.respond = func(context.Context, message.Call) message.Outcome { panic(test.words) }
+				b.respond = func(context.Context, handler.Call) handler.Outcome { panic(test.words) }
 				s := b.deliver(t.Context(), 1)
 				if !test.keyed {
 					if s.Action != delivery.DeadLetter || s.Reason != message.OutcomeUnknown || !strings.Contains(s.Description, "no such customer") {
@@ -71,15 +72,15 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) {
 					b.nonIdempotent()
 				}
 				begins, never := make(chan struct{}), make(chan struct{})
-				b.respond = func(context.Context, message.Call) message.Outcome {
+				b.respond = func(context.Context, handler.Call) handler.Outcome {
 					close(begins)
 					<-never
-					return message.Outcome{Effect: message.EffectApplied}
+					return handler.Outcome{Kind: handler.Applied}
 				}
 				begun := time.Now()
 				s := b.deliver(t.Context(), 1)
 				<-begins
-				if took := time.Since(begun); took != b.declared.Timeout+b.CleanupTimeout {
+				if took := time.Since(begun); took != b.handler.Steps[0].Timeout+b.CleanupTimeout {
 					t.Errorf("it took %v, want timeout and settle timeout", took)
 				}
 				short, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -95,8 +96,8 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) {
 					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, message.OutcomeUnknown)
 				}
 				if keyed {
-					b.respond = func(context.Context, message.Call) message.Outcome {
-						return message.Outcome{Effect: message.EffectApplied}
+					b.respond = func(context.Context, handler.Call) handler.Outcome {
+						return handler.Outcome{Kind: handler.Applied}
 					}
 					time.Sleep(s.Delay)
 					if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stored().Fence != 2 {
@@ -115,8 +116,8 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) {
 // A result that is too large to store is replaced by its digest. A redelivery publishes the same digest (claim/C2).
 func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1", Value: jsontext.Value(`"` + strings.Repeat("x", 5<<20) + `"`)}
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1", Value: jsontext.Value(`"` + strings.Repeat("x", 5<<20) + `"`)}}
 		}
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Description)
@@ -141,16 +142,16 @@ func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 // be stored and published (worker/D1).
 func TestInvoke_TruncatesDescriptions(t *testing.T) {
 	for name, words := range map[string]string{"no text": "\xff\xfe", "megabytes": strings.Repeat("x", 3<<20), "lines": "one\r\ntwo"} {
-		for how, answer := range map[string]func() message.Outcome{
-			"refused": func() message.Outcome {
-				return message.Outcome{Effect: message.EffectNotApplied, Description: words}
+		for how, answer := range map[string]func() handler.Outcome{
+			"refused": func() handler.Outcome {
+				return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: words}}
 			},
-			"panics": func() message.Outcome { panic(words) },
+			"panics": func() handler.Outcome { panic(words) },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				withEnv(t, func(t *testing.T, b *env) {
 					b.nonIdempotent()
-					b.respond = func(context.Context, message.Call) message.Outcome { return answer() }
+					b.respond = func(context.Context, handler.Call) handler.Outcome { return answer() }
 					s := b.deliver(t.Context(), 1)
 					if s.Action != delivery.DeadLetter || b.stored().Status != claim.StatusFailed || len(b.published) != 1 {
 						t.Fatalf("%s, claim %s, %d events, want it failed, published and dead-lettered", s.Action, b.stored().Status, len(b.published))
@@ -167,10 +168,10 @@ func TestInvoke_TruncatesDescriptions(t *testing.T) {
 // If a call was applied but its result cannot be stored, the task still completes, and the call is not repeated
 // (claim/C2).
 func TestResults_UnstorableValueStillCompletes(t *testing.T) {
-	for name, o := range map[string]message.Outcome{
-		"a value that is no JSON":  {Ref: "/c/1", Value: jsontext.Value(`{"a":1,"a":2}`)},
-		"a reference that is none": {Ref: "\xff"},
-		"a reference without end":  {Ref: strings.Repeat("x", 3<<20)},
+	for name, o := range map[string]handler.Outcome{
+		"a value that is no JSON":  {Result: handler.Result{Ref: "/c/1", Value: jsontext.Value(`{"a":1,"a":2}`)}},
+		"a reference that is none": {Result: handler.Result{Ref: "\xff"}},
+		"a reference without end":  {Result: handler.Result{Ref: strings.Repeat("x", 3<<20)}},
 	} {
 		for _, steps := range [][]string{nil, {"customer", "mail"}} {
 			t.Run(fmt.Sprintf("%s %v", name, steps), func(t *testing.T) {
@@ -178,8 +179,8 @@ func TestResults_UnstorableValueStillCompletes(t *testing.T) {
 					if steps != nil {
 						b.steps(steps...)
 					}
-					o.Effect = message.EffectApplied
-					b.respond = func(context.Context, message.Call) message.Outcome { return o }
+					o.Kind = handler.Applied
+					b.respond = func(context.Context, handler.Call) handler.Outcome { return o }
 					if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || len(b.calls) != max(1, len(steps)) {
 						t.Errorf("%s %s after %d calls, want it completed", s.Action, s.Description, len(b.calls))
 					}
@@ -195,7 +196,7 @@ func TestPanic_DoesNotRevealPayload(t *testing.T) {
 		b.nonIdempotent()
 		var log strings.Builder
 		b.Log = slog.New(slog.NewJSONHandler(&log, nil))
-		b.respond = func(_ context.Context, c message.Call) message.Outcome {
+		b.respond = func(_ context.Context, c handler.Call) handler.Outcome {
 			c.Payload = jsontext.Value(`{"card":"4111"}`)
 			panic(c)
 		}

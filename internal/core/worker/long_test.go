@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -24,8 +25,8 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
 			withShortLease(b.Worker)
-			b.declared.Timeout = 13 * time.Minute
-			b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+			b.handler.Steps[0].Timeout = 13 * time.Minute
+			b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 				if message.Pause(ctx, 12*time.Minute) != nil {
 					return timedOut
 				}
@@ -44,10 +45,10 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) {
 func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		withShortLease(b.Worker)
-		b.declared.Timeout = time.Hour
+		b.handler.Steps[0].Timeout = time.Hour
 		other := withShortLease(b.another("worker-2"))
 		cut, done := make(chan error), make(chan delivery.Settlement)
-		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 			<-ctx.Done()
 			cut <- context.Cause(ctx)
 			return timedOut

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
 
 var (
-	unavailable = message.Outcome{Effect: message.EffectUnknown, Status: 503, Description: "503"}
-	lookupError = message.Outcome{Effect: message.EffectUnknown, Status: 500, Retry: true, Description: "500"}
+	unavailable = handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Status: 503, Description: "503"}}
+	lookupError = handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Status: 500, Description: "500"}}
 )
 
 func TestLookup_FailureKeepsTheCallsStatus(t *testing.T) {
@@ -19,8 +20,8 @@ func TestLookup_FailureKeepsTheCallsStatus(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
 			call := unavailable
-			call.Retry = true
-			b.declared.Steps[0].Lookup, b.replies = true, outcomes{lookupError}
+			call.Retry = handler.Counted
+			b.handler.Steps[0].Lookup, b.replies = b.query, outcomes{lookupError}
 			b.script(call)
 			b.deliver(t.Context(), 1)
 			time.Sleep(48 * time.Hour)
@@ -36,7 +37,7 @@ func TestLookup_FailureKeepsTheCallsStatus(t *testing.T) {
 func TestIfNotFound_CallsOnlyAfterALookupFindsNothing(t *testing.T) {
 	for name, c := range map[string]struct {
 		lookups        outcomes // nil if the lookup is gone
-		call           message.Outcome
+		call           handler.Outcome
 		reason, effect string
 		calls          int
 	}{
@@ -51,11 +52,13 @@ func TestIfNotFound_CallsOnlyAfterALookupFindsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.deploy("-a")
-				b.declared.Steps[0].Lookup, b.replies = true, outcomes{lookupError}
+				b.handler.Steps[0].Lookup, b.replies = b.query, outcomes{lookupError}
 				b.script(unavailable, c.call, succeeded)
 				b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 1)
 
-				b.declared.Steps[0].Lookup, b.replies = c.lookups != nil, c.lookups
+				if b.replies = c.lookups; c.lookups == nil {
+					b.handler.Steps[0].Lookup = nil
+				}
 				replay := taskOfRun(2)
 				replay.IfNotFound = true
 				b.wantEnd(replay, c.reason, c.effect, c.calls)

@@ -31,7 +31,7 @@ func TestMiddleware_GracefulStopFailsNoTask(t *testing.T) {
 		for _, idempotent := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, "/", idempotent), func(t *testing.T) {
 				withEnv(t, func(t *testing.T, b *env) {
-					if b.declared.Attempts = 1; !idempotent {
+					if b.handler.Retry.Attempts = 1; !idempotent {
 						b.nonIdempotent()
 					}
 					b.Middleware = []handler.Middleware{func(ctx context.Context, _ string, _ handler.Call, next nextFunc) handler.Outcome {
@@ -59,7 +59,7 @@ func TestMiddleware_GracefulStopFailsNoTask(t *testing.T) {
 func TestMiddleware_LookupWaitsAsRequested(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.deploy("-a")
-		b.declared.Steps[0].Lookup = true
+		b.handler.Steps[0].Lookup = b.query
 		b.script(timedOut)
 		b.Middleware = []handler.Middleware{func(ctx context.Context, kind string, _ handler.Call, next nextFunc) handler.Outcome {
 			if kind == "lookup" {
@@ -78,8 +78,8 @@ func TestHandler_GoexitIsAnUnknownOutcome(t *testing.T) {
 	passOn := func(ctx context.Context, _ string, _ handler.Call, next nextFunc) handler.Outcome { return next(ctx) }
 	for _, middleware := range [][]handler.Middleware{nil, {passOn}} {
 		withEnv(t, func(_ *testing.T, b *env) {
-			b.Middleware, b.declared.Attempts = middleware, 2
-			b.respond = func(context.Context, message.Call) message.Outcome { runtime.Goexit(); return succeeded }
+			b.Middleware, b.handler.Retry.Attempts = middleware, 2
+			b.respond = func(context.Context, handler.Call) handler.Outcome { runtime.Goexit(); return succeeded }
 			b.wantEnd(taskOfRun(1), message.AttemptsExhausted, journal.EffectUnknown, 2)
 		})
 	}

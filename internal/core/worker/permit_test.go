@@ -46,7 +46,7 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		gate, from := &fakeGate{closed: true, wait: 10 * time.Minute}, b.hub.Last()
 		b.steps("a", "-b")
-		b.Admission, b.declared.Attempts = gate, 1
+		b.Admission, b.handler.Retry.Attempts = gate, 1
 		if s := b.deliver(t.Context(), 1); s.Delay != time.Minute || b.writes(from) > 0 {
 			t.Errorf("deferred for %v after %d writes", s.Delay, b.writes(from))
 		}
@@ -55,7 +55,7 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 			t.Errorf("released for %v after %d calls", s.Delay, len(b.calls))
 		}
 		gate.wait = 0
-		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 			if len(b.calls) == 3 {
 				return succeeded
 			}

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -20,20 +21,20 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 		"succeeds":         {outcomes{pending, timedOut, throttled, succeeded}, "", journal.EffectApplied},
 		"survives a crash": {outcomes{crashed, succeeded}, "", journal.EffectApplied},
 		"fails":            {outcomes{pending, rejected}, message.DownstreamRejected, journal.EffectNone},
-		"cannot be polled": {outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.OutcomeUnknown, journal.EffectUnknown},
+		"cannot be polled": {outcomes{{Kind: handler.NotApplied, Cause: handler.NotSent}}, message.OutcomeUnknown, journal.EffectUnknown},
 		"always throttled": {outcomes{throttled}, message.DeadlinePassed, journal.EffectUnknown},
 	} {
 		for _, steps := range []string{"", "-"} {
 			t.Run(name+steps, func(t *testing.T) {
 				withEnv(t, func(t *testing.T, b *env) {
 					b.deploy(steps)
-					b.declared.Polls, b.declared.Attempts, b.replies = true, 1, test.replies
+					b.handler.Steps[0].Poll, b.handler.Retry.Attempts, b.replies = b.query, 1, test.replies
 					b.script(accepted)
 					b.deliver(t.Context(), 1)
 					b.wantWaiting(claim.WaitPolling)
 					time.Sleep(48 * time.Hour) // polling continues after the key window has ended
 					b.wantEnd(taskOfRun(1), test.reason, test.effect, 1)
-					if last := b.queries[len(b.queries)-1]; last.Operation != accepted.Operation {
+					if last := b.queries[len(b.queries)-1]; last.Operation != accepted.Operation.Ref {
 						t.Errorf("polled %q", last.Operation)
 					}
 					if test.reason == message.DeadlinePassed { // a replay resumes polling
@@ -51,7 +52,7 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")
-		b.declared.Steps[0].Polls, b.replies = true, outcomes{succeeded}
+		b.handler.Steps[0].Poll, b.replies = b.query, outcomes{succeeded}
 		b.script(accepted, succeeded)
 		b.Format = atFormat(1)
 		if s := b.deliver(t.Context(), 1); len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "taskctl upgrade") {
@@ -59,7 +60,7 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 		}
 		b.Format = nil
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
-		if next := b.calls[1]; next.Results["a"].Ref != succeeded.Ref || next.Operation != "" {
+		if next := b.calls[1]; next.Results["a"].Ref != succeeded.Result.Ref || next.Operation != "" {
 			t.Errorf("the next step got %+v", next)
 		}
 	})
@@ -69,7 +70,7 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 func TestLookup_NeverRepeatsTheCall(t *testing.T) {
 	for cause, c := range map[string]struct {
 		steps  string
-		call   message.Outcome
+		call   handler.Outcome
 		reason string
 	}{
 		"lost response": {"-a b", timedOut, message.OutcomeUnknown},
@@ -84,7 +85,7 @@ func TestLookup_NeverRepeatsTheCall(t *testing.T) {
 			t.Run(cause+"/"+finding, func(t *testing.T) {
 				withEnv(t, func(t *testing.T, b *env) {
 					b.deploy(c.steps)
-					b.declared.Steps[0].Lookup, b.replies = true, replies
+					b.handler.Steps[0].Lookup, b.replies = b.query, replies
 					b.script(c.call, succeeded)
 					if cause == "crash" { // the crashing worker makes a lookup too, but cannot record its result
 						b.replies = append(outcomes{timedOut}, replies...)

@@ -7,11 +7,12 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/concurrency"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
 func TestPublish_FreesSlotOnlyAfterCompletedClaim(t *testing.T) {
-	for want, outcome := range []message.Outcome{timedOut, succeeded} {
+	for want, outcome := range []handler.Outcome{timedOut, succeeded} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.nonIdempotent()
 			limiter := concurrency.NewLimiter(1, nil)
@@ -19,7 +20,7 @@ func TestPublish_FreesSlotOnlyAfterCompletedClaim(t *testing.T) {
 			d.Slot = &concurrency.Slot{Limiter: limiter}
 			limiter.Occupy(1)
 			d.Slot.Enter()
-			b.respond = func(context.Context, message.Call) message.Outcome { return outcome }
+			b.respond = func(context.Context, handler.Call) handler.Outcome { return outcome }
 			b.Claims.Store = beforeReplace{store: b.Claims.Store, do: func() {
 				if d.Slot.Released() {
 					t.Error("slot freed before the last write of the claim")

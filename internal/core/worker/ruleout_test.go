@@ -13,23 +13,22 @@ import (
 // (worker/W16).
 func TestRuleOut_ClearsEarlierDoubt(t *testing.T) {
 	for name, c := range map[string]struct {
-		script []message.Outcome
+		script []handler.Outcome
 		proof  int // the call that reports NeverApplied, from 1
 		effect string
 	}{
-		"no proof":                {[]message.Outcome{timedOut, rejected}, 0, journal.EffectUnknown},
-		"after a timeout":         {[]message.Outcome{timedOut, rejected}, 2, journal.EffectNone},
-		"after a crash":           {[]message.Outcome{crashed, rejected}, 2, journal.EffectNone},
-		"before a retry":          {[]message.Outcome{timedOut, throttled, rejected}, 2, journal.EffectNone},
-		"before a timeout":        {[]message.Outcome{throttled, timedOut, rejected}, 1, journal.EffectUnknown},
-		"with an unknown outcome": {[]message.Outcome{timedOut, timedOut, rejected}, 2, journal.EffectUnknown},
+		"no proof":                {[]handler.Outcome{timedOut, rejected}, 0, journal.EffectUnknown},
+		"after a timeout":         {[]handler.Outcome{timedOut, rejected}, 2, journal.EffectNone},
+		"after a crash":           {[]handler.Outcome{crashed, rejected}, 2, journal.EffectNone},
+		"before a retry":          {[]handler.Outcome{timedOut, throttled, rejected}, 2, journal.EffectNone},
+		"before a timeout":        {[]handler.Outcome{throttled, timedOut, rejected}, 1, journal.EffectUnknown},
+		"with an unknown outcome": {[]handler.Outcome{timedOut, timedOut, rejected}, 2, journal.EffectUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("book")
-				h := handler.Adapt(b)
-				call, calls := h.Steps[0].Call, 0
-				h.Steps[0].Call = func(ctx context.Context, input handler.Call) handler.Outcome {
+				call, calls := b.handler.Steps[0].Call, 0
+				b.handler.Steps[0].Call = func(ctx context.Context, input handler.Call) handler.Outcome {
 					calls++
 					proves := calls == c.proof
 					o := call(ctx, input)
@@ -38,7 +37,6 @@ func TestRuleOut_ClearsEarlierDoubt(t *testing.T) {
 					}
 					return o
 				}
-				b.Handlers["t"], b.adapted = h, b.declared
 				b.script(c.script...)
 				b.wantEnd(taskOfRun(1), message.DownstreamRejected, c.effect, len(c.script))
 			})

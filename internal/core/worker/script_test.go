@@ -8,27 +8,28 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
 // Outcomes for scripted handlers.
 var (
-	succeeded = message.Outcome{Effect: message.EffectApplied, Status: 201, Ref: "/c/1"}
-	rejected  = message.Outcome{Effect: message.EffectNotApplied, Status: 400, Description: "400"}
-	throttled = message.Outcome{Effect: message.EffectNotApplied, Status: 429, Retry: true, Free: true}
-	timedOut  = message.Outcome{Effect: message.EffectUnknown, Retry: true, Description: "timeout"}
-	accepted  = message.Outcome{Effect: message.EffectAccepted, Status: 202, Operation: "/operations/1"}
-	pending   = message.Outcome{Effect: message.EffectAccepted}
+	succeeded = handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1"}, Report: handler.Report{Status: 201}}
+	rejected  = handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Status: 400, Description: "400"}}
+	throttled = handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free, Report: handler.Report{Status: 429}}
+	timedOut  = handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Description: "timeout"}}
+	accepted  = handler.Outcome{Kind: handler.Accepted, Operation: handler.Operation{Ref: "/operations/1"}, Report: handler.Report{Status: 202}}
+	pending   = handler.Outcome{Kind: handler.Accepted}
 	// When a script reaches this outcome, worker-1 is disconnected from Cosmos DB during the call, as in a crash.
-	crashed = message.Outcome{Effect: message.EffectUnknown, Description: "crash"}
+	crashed = handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "crash"}}
 )
 
 // script sets the outcomes of the next calls. The last one repeats.
-func (b *env) script(outcomes ...message.Outcome) {
-	b.respond = func(context.Context, message.Call) message.Outcome { return b.next(&outcomes) }
+func (b *env) script(outcomes ...handler.Outcome) {
+	b.respond = func(context.Context, handler.Call) handler.Outcome { return b.next(&outcomes) }
 }
 
-func (b *env) next(outcomes *[]message.Outcome) message.Outcome {
+func (b *env) next(outcomes *[]handler.Outcome) handler.Outcome {
 	o := (*outcomes)[0]
 	if len(*outcomes) > 1 {
 		*outcomes = (*outcomes)[1:]
@@ -39,12 +40,11 @@ func (b *env) next(outcomes *[]message.Outcome) message.Outcome {
 	return o
 }
 
-func (b *env) Poll(_ context.Context, c message.Call) message.Outcome {
+// query is the scripted Poll or Lookup of a step.
+func (b *env) query(_ context.Context, c handler.Call) handler.Outcome {
 	b.queries = append(b.queries, c)
 	return b.next(&b.replies)
 }
-
-func (b *env) Lookup(ctx context.Context, c message.Call) message.Outcome { return b.Poll(ctx, c) }
 
 func taskOfRun(run int) message.Task {
 	return message.Task{
@@ -112,4 +112,4 @@ func (b *env) edit(change func(*claim.Claim)) {
 	}
 }
 
-type outcomes = []message.Outcome
+type outcomes = []handler.Outcome

@@ -21,23 +21,13 @@ import (
 
 // steps declares the handler's steps. Those whose names begin with "-" are non-idempotent.
 func (b *env) steps(names ...string) {
-	b.t.Helper()
-	var steps []message.Step
+	var steps []handler.Step
 	for _, name := range names {
-		s := message.Step{Name: name, Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second}
-		if name[0] == '-' {
-			s = message.Step{Name: name[1:], Timeout: 20 * time.Second}
-		}
-		steps = append(steps, s)
+		steps = append(steps, b.step(name))
 	}
-	d, err := message.Stepwise("t", steps...)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	d.Attempts, d.BackoffMin, d.BackoffMax = 8, 2*time.Second, 5*time.Minute
-	b.declared = d
-	b.respond = func(_ context.Context, c message.Call) message.Outcome {
-		return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step}
+	*b.handler = handler.Handler{Type: "t", Steps: steps, Retry: retryPolicy}
+	b.respond = func(_ context.Context, c handler.Call) handler.Outcome {
+		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/" + c.Step}}
 	}
 }
 
@@ -94,15 +84,15 @@ func TestSteps_RunInOrderWithOwnKeys(t *testing.T) {
 // A failed idempotent step is retried with the same key, within its key window (worker/W2), whether or not its failure
 // is counted (claim/C8). The finished steps are not called again.
 func TestSteps_FinishedStepIsNotRepeated(t *testing.T) {
-	for name, first := range map[string]message.Outcome{
-		"unknown":     {Effect: message.EffectUnknown, Retry: true},
-		"not applied": {Effect: message.EffectNotApplied, Retry: true, Free: true},
+	for name, first := range map[string]handler.Outcome{
+		"unknown":     {Kind: handler.Unknown, Retry: handler.Counted},
+		"not applied": {Kind: handler.NotApplied, Retry: handler.Free},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("customer", "account")
 				succeed := b.respond
-				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+				b.respond = func(ctx context.Context, c handler.Call) handler.Outcome {
 					if c.Step == "account" && len(b.calls) == 2 {
 						return first
 					}
@@ -144,11 +134,11 @@ func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps(test.steps...)
 				succeed := b.respond
-				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+				b.respond = func(ctx context.Context, c handler.Call) handler.Outcome {
 					if c.Step == test.dies && !b.hub.Isolated("worker-1") {
 						b.hub.Isolate("worker-1") // the emulators now drop every request of worker-1
 						<-ctx.Done()
-						return message.Outcome{Effect: message.EffectUnknown}
+						return handler.Outcome{Kind: handler.Unknown}
 					}
 					return succeed(ctx, c)
 				}
@@ -172,7 +162,7 @@ func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) {
 		b.steps("customer", "-letter", "mail")
 		succeed := b.respond
 		started := map[string]bool{}
-		b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, c handler.Call) handler.Outcome {
 			started[c.Step] = b.stored().Pending.CallStarted
 			return succeed(ctx, c)
 		}
@@ -198,20 +188,20 @@ func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) {
 func TestSteps_FinalFailureReportsTheEffect(t *testing.T) {
 	for _, test := range []struct {
 		fails   string
-		outcome message.Outcome
+		outcome handler.Outcome
 		reason  string
 		effect  string
 	}{
-		{"customer", message.Outcome{Effect: message.EffectNotApplied}, message.DownstreamRejected, journal.EffectNone},
-		{"letter", message.Outcome{Effect: message.EffectUnknown, Retry: true}, message.OutcomeUnknown, journal.EffectUnknown},
-		{"letter", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DownstreamRejected, journal.EffectPartial},
-		{"mail", message.Outcome{Effect: message.EffectNotApplied}, message.DownstreamRejected, journal.EffectPartial},
+		{"customer", handler.Outcome{Kind: handler.NotApplied}, message.DownstreamRejected, journal.EffectNone},
+		{"letter", handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}, message.OutcomeUnknown, journal.EffectUnknown},
+		{"letter", handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free}, message.DownstreamRejected, journal.EffectPartial},
+		{"mail", handler.Outcome{Kind: handler.NotApplied}, message.DownstreamRejected, journal.EffectPartial},
 	} {
-		t.Run(fmt.Sprintf("%s %s", test.fails, test.outcome.Effect), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%s %s", test.fails, test.outcome.Kind), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("customer", "-letter", "mail")
 				succeed := b.respond
-				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+				b.respond = func(ctx context.Context, c handler.Call) handler.Outcome {
 					if c.Step == test.fails {
 						return test.outcome
 					}
@@ -281,7 +271,7 @@ func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("-letter", "mail")
 				succeed := b.respond
-				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+				b.respond = func(ctx context.Context, c handler.Call) handler.Outcome {
 					if c.Step == "mail" {
 						return throttled
 					}
@@ -315,8 +305,8 @@ func TestSteps_ValueReachesLaterSteps(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("customer", "account")
 			value := jsontext.Value(`"` + strings.Repeat("x", size-2) + `"`)
-			b.respond = func(_ context.Context, c message.Call) message.Outcome {
-				return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step, Value: value}
+			b.respond = func(_ context.Context, c handler.Call) handler.Outcome {
+				return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/" + c.Step, Value: value}}
 			}
 			if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 				t.Fatalf("%s %s", s.Action, s.Description)

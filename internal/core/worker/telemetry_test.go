@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
@@ -64,8 +65,8 @@ func TestTelemetry_OmitsDetail(t *testing.T) {
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		spans := tracetest.NewSpanRecorder()
 		tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test")
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectNotApplied, Description: "POST: 422: Not valid", Detail: "no customer Ada"}
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "POST: 422: Not valid", Detail: "no customer Ada"}}
 		}
 		for count := range 2 { // the second delivery finds that the claim has already failed
 			ctx, span := tracer.Start(t.Context(), "process tasks")
@@ -128,15 +129,15 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 		b.Claims.Fenced = func(ctx context.Context, _ string) { b.Counters.Fenced(ctx) }
 		other := b.another("worker-2")
 		other.Counters = b.Counters
-		b.declared.Timeout = 4 * time.Minute
-		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.handler.Steps[0].Timeout = 4 * time.Minute
+		b.respond = func(ctx context.Context, _ handler.Call) handler.Outcome {
 			time.Sleep(101 * time.Second) // long enough for one lease renewal
 			b.hub.Jump(10 * time.Minute)  // expires the lease by the clock of Cosmos DB
-			b.respond = func(context.Context, message.Call) message.Outcome { panic("no") }
+			b.respond = func(context.Context, handler.Call) handler.Outcome { panic("no") }
 			b.Worker = other
 			b.deliver(t.Context(), 1)
 			<-ctx.Done() // the next renewal finds the takeover, and cancels ctx
-			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
+			return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1"}}
 		}
 		b.deliver(t.Context(), 1)
 		wantCounted(t, reader, map[string]int64{
@@ -155,10 +156,10 @@ func TestLog_HasFenceOfOwnAttempt(t *testing.T) {
 		other := b.another("worker-2")
 		var log strings.Builder
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
-		applied := message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
-		b.respond = func(context.Context, message.Call) message.Outcome {
+		applied := handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/c/1"}}
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
 			b.hub.Jump(10 * time.Minute)
-			b.respond = func(context.Context, message.Call) message.Outcome { return applied }
+			b.respond = func(context.Context, handler.Call) handler.Outcome { return applied }
 			b.Worker = other
 			b.deliver(t.Context(), 2)
 			return applied

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/message"
 )
 
 // Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
@@ -16,7 +16,7 @@ func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", second)
 			shutdown, task := make(chan struct{}), taskOfRun(1)
-			b.respond = func(context.Context, message.Call) message.Outcome {
+			b.respond = func(context.Context, handler.Call) handler.Outcome {
 				close(shutdown)
 				return succeeded
 			}
@@ -35,14 +35,14 @@ func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) {
 func TestBackoff_CountsOnlyThePendingStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("a", "b")
-		b.declared.Steps[0].Polls = true
+		b.handler.Steps[0].Poll = b.query
 		b.script(throttled, throttled, accepted, throttled)
 		b.replies = outcomes{pending, pending, pending, pending, succeeded}
 		var s delivery.Settlement
 		for task := taskOfRun(1); len(b.calls) < 4; time.Sleep(s.Delay) {
 			s = b.deliverRetry(t.Context(), task, s)
 		}
-		if limit := b.declared.BackoffMin * 5 / 4; s.Delay > limit {
+		if limit := b.handler.Retry.BackoffMin * 5 / 4; s.Delay > limit {
 			t.Errorf("the first retry of the second step waits %v, want at most %v", s.Delay, limit)
 		}
 	})
@@ -52,7 +52,7 @@ func TestBackoff_CountsOnlyThePendingStep(t *testing.T) {
 // (worker/W7), so it can poll until the operation succeeds.
 func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.Polls = true
+		b.handler.Steps[0].Poll = b.query
 		b.script(accepted)
 		b.replies = outcomes{pending, pending, succeeded}
 		task := taskOfRun(1)

@@ -16,7 +16,7 @@ func TestWorkflow_PinnedStepMustNotChange(t *testing.T) {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("charge", "mail")
 			b.script(succeeded, throttled, succeeded)
-			h := handler.Adapt(b)
+			h := b.handler
 			h.Steps[0].Digest, h.Steps[0].Listed = "v1", pinned
 			h.Workflow = func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
 				for _, step := range h.Steps {
@@ -24,7 +24,6 @@ func TestWorkflow_PinnedStepMustNotChange(t *testing.T) {
 				}
 				return handler.Outcome{Kind: handler.Applied}, nil
 			}
-			b.Handlers["t"], b.adapted = h, b.declared
 			time.Sleep(b.deliver(t.Context(), 1).Delay)
 			if h.Steps[0].Digest = "v2"; pinned {
 				b.deliver(t.Context(), 1)

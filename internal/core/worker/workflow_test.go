@@ -220,7 +220,7 @@ func TestWorkflow_StepInDoubtKeepsItsDeclaration(t *testing.T) {
 			f.retry("m")
 			f.expect("copy later, handler-changed: a")
 		}
-		f.Handlers["t"] = handler.Adapt(f.env)
+		f.Handlers["t"] = f.handler
 		f.retry("m")
 		f.expect("copy later, handler-changed: a")
 		f.deploy("x")
