@@ -81,7 +81,7 @@ func TestMarkDone_StopsAWorkerThatWouldOverlookTheMarks(t *testing.T) {
 		c := workersvc.Defaults()
 		deps := services.Connect(s.Fixture, &c.Settings, "wrong")
 		c.Queue, c.Format, c.Key, c.TypeFrom = "Orders", "json", ".body.id", ".body.type"
-		c.HandlersFile, c.Handlers = "", []*handler.Handler{handler.Adapt(ship)}
+		c.HandlersFile, c.Handlers = "", []*handler.Handler{ship.handler()}
 		configure(&c)
 		worker, err := workersvc.New(c, deps)
 		s.Must(err)

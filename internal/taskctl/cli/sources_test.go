@@ -14,7 +14,6 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/service/process"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/taskctl/command"
@@ -178,7 +177,7 @@ func TestChecks_NameThrottling(t *testing.T) {
 func startShipping(t *testing.T, s *system, id string, ship *countedShip, configure func(*workersvc.Config)) (stop func()) {
 	t.Helper()
 	_, stop = services.StartWorker(s.Fixture, id, func(c *workersvc.Config, _ *process.Deps) {
-		c.Format, c.Key, c.HandlersFile, c.Handlers = "json", ".body.id", "", []*handler.Handler{handler.Adapt(ship)}
+		c.Format, c.Key, c.HandlersFile, c.Handlers = "json", ".body.id", "", []*handler.Handler{ship.handler()}
 		configure(c)
 	})
 	s.await(t, "doctor", id+" & live")
@@ -188,14 +187,16 @@ func startShipping(t *testing.T, s *system, id string, ship *countedShip, config
 // countedShip counts its calls, and rejects the order "bad".
 type countedShip struct{ calls atomic.Int32 }
 
-func (*countedShip) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
+func (h *countedShip) handler() *handler.Handler {
+	return &handler.Handler{Type: "ship", Steps: []handler.Step{{Call: h.call}}}
+}
 
-func (h *countedShip) Call(_ context.Context, c message.Call) message.Outcome {
+func (h *countedShip) call(_ context.Context, c handler.Call) handler.Outcome {
 	h.calls.Add(1)
 	if strings.Contains(string(c.Payload), "bad") {
-		return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+		return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "no such address"}}
 	}
-	return message.Outcome{Effect: message.EffectApplied}
+	return handler.Outcome{Kind: handler.Applied}
 }
 
 func TestSmoke_SendsPropertiesAndCorrelationID(t *testing.T) {

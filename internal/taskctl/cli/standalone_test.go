@@ -35,32 +35,37 @@ type failsOnce struct {
 	effects atomic.Int32
 }
 
-func (*failsOnce) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
+func (h *failsOnce) handler() *handler.Handler {
+	return &handler.Handler{Type: "ship", Steps: []handler.Step{{Call: h.call}}}
+}
 
-func (h *failsOnce) Call(_ context.Context, c message.Call) message.Outcome {
+func (h *failsOnce) call(_ context.Context, c handler.Call) handler.Outcome {
 	if _, again := h.seen.LoadOrStore(string(c.Payload), true); again {
 		h.effects.Add(1)
-		return message.Outcome{Effect: message.EffectApplied}
+		return handler.Outcome{Kind: handler.Applied}
 	}
 	if bytes.Contains(c.Payload, []byte("rejected")) {
-		return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+		return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "no such address"}}
 	}
-	return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+	return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "no response"}}
 }
 
 // lostCharge is a task whose first step ends with an unknown outcome.
 type lostCharge struct{ shipped chan string }
 
-func (lostCharge) Declaration() message.Declaration {
-	return message.Declaration{Type: "order", Steps: []message.Step{{Name: "charge"}, {Name: "ship", Keyed: true, KeyWindow: time.Hour}}}
+func (h lostCharge) handler() *handler.Handler {
+	return &handler.Handler{Type: "order", Steps: []handler.Step{
+		{Name: "charge", Call: h.call},
+		{Name: "ship", Idempotent: true, KeyWindow: time.Hour, Route: handler.Route{Form: handler.Bare}, Call: h.call},
+	}}
 }
 
-func (h lostCharge) Call(_ context.Context, c message.Call) message.Outcome {
+func (h lostCharge) call(_ context.Context, c handler.Call) handler.Outcome {
 	if c.Step == "charge" {
-		return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+		return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "no response"}}
 	}
 	h.shipped <- c.Results["charge"].Ref + " " + string(c.Results["charge"].Value)
-	return message.Outcome{Effect: message.EffectApplied}
+	return handler.Outcome{Kind: handler.Applied}
 }
 
 func TestStandalone_DeadLetterCommands(t *testing.T) {
@@ -86,7 +91,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	check(err)
 	ship := &failsOnce{}
 	order := lostCharge{make(chan string, 2)}
-	cfg.Handlers = []*handler.Handler{handler.Adapt(ship), handler.Adapt(order)}
+	cfg.Handlers = []*handler.Handler{ship.handler(), order.handler()}
 	service, err := workersvc.New(cfg, process.Deps{})
 	check(err)
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)

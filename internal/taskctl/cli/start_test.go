@@ -56,7 +56,7 @@ func (s *shop) startWorker(changes ...func(*workersvc.Config)) (stop func()) {
 	}}
 	s.workers++
 	_, stop = services.StartWorker(s.Fixture, strings.Repeat("w", s.workers), func(c *workersvc.Config, _ *process.Deps) {
-		c.Queue, c.Format, c.Key, c.HandlersFile, c.Handlers = "orders", "json", ".body.id", "", []*handler.Handler{handler.Adapt(&s.ship), approve}
+		c.Queue, c.Format, c.Key, c.HandlersFile, c.Handlers = "orders", "json", ".body.id", "", []*handler.Handler{s.ship.handler(), approve}
 		for _, change := range changes {
 			change(c)
 		}

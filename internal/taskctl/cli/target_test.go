@@ -34,13 +34,13 @@ func startShop(t *testing.T, messages ...string) *system {
 	cfg, err := workersvc.Parse([]string{"-queue=shop", "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")},
 		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
 	s.Must(err)
-	order := handler.Adapt(lostCharge{make(chan string, 2)})
+	order := lostCharge{make(chan string, 2)}.handler()
 	order.Steps[0].Expects = shape.Example{JSON: `{"chargeId":""}`}
 	approve := &handler.Handler{Type: "approve", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
 		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: "approval", Expects: shape.Example{JSON: `{"approved":false}`}}, Wait: 72 * time.Hour})
 		return handler.Outcome{Kind: handler.Applied}, nil
 	}}
-	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), order, approve}
+	cfg.Handlers = []*handler.Handler{new(failsOnce).handler(), order, approve}
 	service, err := workersvc.New(cfg, process.Deps{})
 	s.Must(err)
 	ctx, stop := context.WithCancel(t.Context())

@@ -33,15 +33,18 @@ import (
 // hour later.
 type slowShip struct{}
 
-func (slowShip) Declaration() message.Declaration {
-	return message.Declaration{Type: "ship", Keyed: true, KeyWindow: 48 * time.Hour, Timeout: 50 * time.Second, Attempts: 5, BackoffMin: time.Hour, BackoffMax: time.Hour}
+func (h slowShip) handler() *handler.Handler {
+	return &handler.Handler{
+		Type: "ship", Retry: handler.RetryPolicy{Attempts: 5, BackoffMin: time.Hour, BackoffMax: time.Hour},
+		Steps: []handler.Step{{Idempotent: true, KeyWindow: 48 * time.Hour, Timeout: 50 * time.Second, Route: handler.Route{Form: handler.Bare}, Call: h.call}},
+	}
 }
 
-func (slowShip) Call(ctx context.Context, c message.Call) message.Outcome {
+func (slowShip) call(ctx context.Context, c handler.Call) handler.Outcome {
 	if bytes.Contains(c.Payload, []byte("busy")) || message.Pause(ctx, 40*time.Second) != nil {
-		return message.Outcome{Effect: message.EffectUnknown, Retry: true}
+		return handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}
 	}
-	return message.Outcome{Effect: message.EffectApplied}
+	return handler.Outcome{Kind: handler.Applied}
 }
 
 // stopping runs workers with the default settings, and taskctl workers wait, in virtual time.
@@ -61,7 +64,7 @@ func withStopping(t *testing.T, test func(*testing.T, stopping)) {
 func (s stopping) start(id, queue string, orders ...string) (stop func()) {
 	_, stop = services.StartWorker(s.Fixture, id, func(c *workersvc.Config, _ *process.Deps) {
 		c.Queue, c.Format, c.Key, c.Type = queue, "json", ".body.id", "ship"
-		c.Handlers = []*handler.Handler{handler.Adapt(slowShip{})}
+		c.Handlers = []*handler.Handler{slowShip{}.handler()}
 	})
 	sender, err := s.ServiceBusSDK("shop").NewSender(queue, nil)
 	s.Must(err)
