@@ -9,9 +9,10 @@ import (
 )
 
 // pendingStep returns the first step without a result, and its index in stepNames.
-func (m *model) pendingStep(s *state, w int) (step message.Step, i uint8, ok bool) {
+func (m *model) pendingStep(s *state, w int) (step *handler.Step, i uint8, ok bool) {
 	finished := m.records.list[s.slot[w].view].finishedSteps
-	for _, step := range m.declared[w].Calls() {
+	for n := range m.declared[w] {
+		step := &m.declared[w][n]
 		if step.Name == "" {
 			return step, 0, true
 		}
@@ -19,7 +20,7 @@ func (m *model) pendingStep(s *state, w int) (step message.Step, i uint8, ok boo
 			return step, uint8(i), true
 		}
 	}
-	return message.Step{}, 0, false
+	return nil, 0, false
 }
 
 // keys is a bit set of idempotency keys. Each distinct key that the downstream can receive has one bit.
@@ -31,15 +32,15 @@ const allowedRepeat keys = 1 << 4
 
 // keyOf returns a set that holds the idempotency key of a step's request. The set is empty for a step without a
 // key.
-func keyOf(step message.Step, view record) keys {
-	if !step.Keyed {
+func keyOf(step *handler.Step, view record) keys {
+	if !step.Idempotent {
 		return 0
 	}
-	if atLeastOnce(step) {
+	if step.AtLeastOnce {
 		return allowedRepeat
 	}
 	n := slices.Index(stepNames[:], step.Name) + 1
-	if step.Plan != "" {
+	if step.Digest != "" {
 		n += 4
 	}
 	if view.keyRun != 0 {
@@ -73,13 +74,13 @@ func (m *model) call(s state, w int) {
 	}
 	// Even a call that repeats an applied key can be rejected, by a gateway in front of the downstream.
 	m.fault(s, "calls, and is rejected:", w, func(f *state) { m.rejected(f, w) })
-	if step.Keyed {
+	if step.Idempotent {
 		m.fault(s, "calls, and is throttled:", w, func(f *state) { m.notApplied(f, w) })
 	}
 	if s.keyKnown[effect]&key != 0 {
 		return
 	}
-	if step.Plan == transaction {
+	if step.Digest == transaction {
 		m.ruleOut(s, w, effect, key)
 	}
 	m.fault(s, "calls, and the request is lost:", w, func(f *state) { m.unknown(f, w, opCounted) })
@@ -89,7 +90,7 @@ func (m *model) call(s state, w int) {
 		}
 		m.unknown(f, w, opCounted)
 	})
-	if step.Polls {
+	if step.Poll != nil {
 		m.fault(s, "calls, and starts an operation that will fail:", w, func(f *state) {
 			f.keyKnown[effect] |= key
 			m.write(f, w, opAccept)
@@ -132,14 +133,14 @@ func (m *model) longCall(s state, w int) {
 	t := s
 	m.onResponse(&t, w)
 	m.emit(t, "gets the response to its long call:", w)
-	if !s.slot[w].trust || step.Keyed && m.records.list[s.slot[w].view].cancel {
+	if !s.slot[w].trust || step.Idempotent && m.records.list[s.slot[w].view].cancel {
 		m.unknown(&s, w, opCounted)
 		m.emit(s, "cuts off its long call:", w)
 	}
 }
 
 func (m *model) onResponse(t *state, w int) {
-	if step, _, _ := m.pendingStep(t, w); step.Polls {
+	if step, _, _ := m.pendingStep(t, w); step.Poll != nil {
 		m.write(t, w, opAccept)
 		return
 	}
@@ -148,7 +149,7 @@ func (m *model) onResponse(t *state, w int) {
 
 func (m *model) applied(t *state, w int) {
 	step, _, _ := m.pendingStep(t, w)
-	if all := m.declared[w].Calls(); step == all[len(all)-1] {
+	if all := m.declared[w]; step == &all[len(all)-1] {
 		m.write(t, w, opComplete)
 		return
 	}
@@ -190,9 +191,9 @@ func (m *model) unknown(t *state, w int, release op) {
 	switch view := m.records.list[t.slot[w].view]; {
 	case view.accepted:
 		m.write(t, w, opUncounted)
-	case !step.Keyed:
+	case !step.Idempotent:
 		m.fail(t, w, unknownOutcome)
-	case view.keyExpired && !atLeastOnce(step):
+	case view.keyExpired && !step.AtLeastOnce:
 		m.fail(t, w, windowOutcome)
 	case release == opCounted && view.failures+1 >= maxTries:
 		m.fail(t, w, exhaustedOutcome)
@@ -202,14 +203,14 @@ func (m *model) unknown(t *state, w int, release op) {
 }
 
 // lostLastTry reports whether interrupted attempts have spent the tries of an at-least-once step (worker/W14).
-func (r record) lostLastTry(step message.Step) bool {
+func (r record) lostLastTry(step *handler.Step) bool {
 	retry := handler.RetryPolicy{Attempts: maxTries, Declared: true}
-	return atLeastOnce(step) && r.claim().LostLastTry(handler.Step{AtLeastOnce: true}, retry, int(r.starts)-1)
+	return step.AtLeastOnce && r.claim().LostLastTry(*step, retry, int(r.starts)-1)
 }
 
 func (m *model) notApplied(t *state, w int) {
 	step, _, _ := m.pendingStep(t, w)
-	if view := m.records.list[t.slot[w].view]; step.Keyed && !atLeastOnce(step) && view.keyExpired && m.rules.effect(view.claim()) == journal.EffectUnknown {
+	if view := m.records.list[t.slot[w].view]; step.Idempotent && !step.AtLeastOnce && view.keyExpired && m.rules.effect(view.claim()) == journal.EffectUnknown {
 		m.fail(t, w, windowOutcome)
 		return
 	}
@@ -224,7 +225,7 @@ func (m *model) rejected(t *state, w int) {
 func (m *model) fail(t *state, w int, o outcome) {
 	t.slot[w].outcome = o
 	step, _, _ := m.pendingStep(t, w)
-	if view := m.records.list[t.slot[w].view]; step.Lookup && !view.accepted && !view.cancel && failures[o].Outcome == journal.EffectUnknown {
+	if view := m.records.list[t.slot[w].view]; step.Lookup != nil && !view.accepted && !view.cancel && failures[o].Outcome == journal.EffectUnknown {
 		t.slot[w].phase, t.slot[w].op = lookingUp, noOp
 		return
 	}

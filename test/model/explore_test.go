@@ -10,8 +10,8 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/message"
 )
 
 // Limits that all explorations share; doc.go explains them.
@@ -27,7 +27,7 @@ const (
 // faults and deliveries.
 type model struct {
 	rules    rules
-	declared [2]message.Declaration
+	declared [2][]handler.Step
 
 	maxFaults     uint8
 	maxDeliveries uint8 // the most deliveries that one worker may get
@@ -137,9 +137,9 @@ var violations = [...]string{
 	"a claim outlasts a value that it refers to",
 }
 
-func newModel(r rules, first, second message.Declaration) *model {
+func newModel(r rules, first, second []handler.Step) *model {
 	return &model{
-		rules: r, declared: [2]message.Declaration{first, second}, deliveryCost: 1,
+		rules: r, declared: [2][]handler.Step{first, second}, deliveryCost: 1,
 		records: newRecords(),
 		decisions: decisions{
 			transitions: map[transitionInput]execution.Change{}, futile: map[id]bool{},
@@ -147,6 +147,9 @@ func newModel(r rules, first, second message.Declaration) *model {
 		},
 	}
 }
+
+// idempotent reports whether every step of the first worker's handler may be repeated.
+func (m *model) idempotent() bool { return (&handler.Handler{Steps: m.declared[0]}).Idempotent() }
 
 // within limits the faults and the deliveries that the model explores, and allows one resend of the task.
 func (m *model) within(faults, deliveries int) *model {
@@ -214,7 +217,8 @@ func (m *model) replayIsFutile(of id) bool {
 	}
 	r := m.records.list[of]
 	for w, d := range m.declared {
-		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(planOf(d).Steps) || r.idempotent != d.Keyed || r.nonIdempotentStep != d.KeylessStep()) {
+		plan := journal.PlanOf(d)
+		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(plan.Steps) || r.idempotent != plan.Idempotent || r.nonIdempotentStep != plan.NonIdempotent) {
 			continue
 		}
 		a := m.acquire(acquireInput{current: of, run: r.run + 1, worker: uint8(w), repaired: r.repaired})

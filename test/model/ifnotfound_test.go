@@ -19,7 +19,7 @@ func (m *model) lookUpFirst(s state, w int) {
 	s.slot[w].outcome = unknownOutcome
 	t := s
 	switch step, _, _ := m.pendingStep(&s, w); {
-	case !step.Lookup:
+	case step.Lookup == nil:
 		m.write(&t, w, opFail)
 		m.emit(t, "has no lookup for the replay:", w)
 		return

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/core/handler"
 )
 
 var (
@@ -19,7 +19,7 @@ var (
 // deploy is a pair of handler versions that run side by side, one on each worker.
 type deploy struct {
 	description   string
-	first, second message.Declaration
+	first, second []handler.Step
 }
 
 var deploys = []deploy{

@@ -181,7 +181,7 @@ func (m *model) operator(s state) {
 		if s.run < maxRuns {
 			m.replay(s, false, "an operator replays")
 			// Request a new idempotency key even where that is unsafe, to test that the claim's rules catch it.
-			if m.declared[0].Keyed {
+			if m.idempotent() {
 				t := s
 				t.newKey = true
 				m.replay(t, false, "an operator replays under a new key")
@@ -189,7 +189,7 @@ func (m *model) operator(s state) {
 			m.replayIfNotFound(s)
 			if m.allEffectsRecorded(&s) {
 				m.replay(s, true, "an operator replays, asserting that nothing was applied")
-				if m.declared[0].Keyed {
+				if m.idempotent() {
 					t := s
 					t.newKey = true
 					m.replay(t, true, "an operator replays under a new key, asserting that nothing was applied")

@@ -1,9 +1,9 @@
 package model
 
-import "oneeffect/internal/message"
+import "oneeffect/internal/core/handler"
 
-// transactional makes a step one of package sqltx. message.Step has no field for that, so the model names it in Plan.
-func transactional(s *message.Step) { s.Plan = transaction }
+// transactional makes a step one of package sqltx. handler.Step has no field for that, so the model names it in Digest.
+func transactional(s *handler.Step) { s.Digest = transaction }
 
 const transaction = "transaction"
 

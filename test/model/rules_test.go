@@ -1,11 +1,12 @@
 package model
 
 import (
-	"slices"
+	"context"
 	"time"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -120,11 +121,10 @@ func (m *model) acquire(a acquireInput) acquireResult {
 	if known, ok := m.acquisitions[a]; ok {
 		return known
 	}
-	d := m.declared[a.worker]
 	req := claim.Request{
 		Identity:  claim.Identity{ID: taskID, Fingerprint: fingerprint},
 		Replay:    claim.Replay{Run: int(a.run), NewKey: a.newKey, Asserted: a.asserted, IfNotFound: a.ifNotFound},
-		Handler:   claim.Handler{Plan: planOf(d), KeyWindow: journal.KeyWindow{Length: window}},
+		Handler:   claim.Handler{Plan: journal.PlanOf(m.declared[a.worker]), KeyWindow: journal.KeyWindow{Length: window}},
 		Deadlines: claim.Deadlines{Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld)},
 		Source:    claim.TaskQueue, NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
 	}
@@ -249,38 +249,31 @@ var stepNames = [...]string{"a", "b", "renamed"}
 // effect.
 func effectOf(step uint8) uint8 { return step % 2 }
 
-// with returns the handler declaration d after applying a change to its first step.
-func with(d message.Declaration, change func(*message.Step)) message.Declaration {
-	change(&d.Steps[0])
-	return d
+// with returns a handler's steps after applying a change to the first one.
+func with(list []handler.Step, change func(*handler.Step)) []handler.Step {
+	change(&list[0])
+	return list
 }
 
-func renamed(s *message.Step)  { s.Name = "renamed" }
-func rekeyed(s *message.Step)  { s.Plan = "another header" }
-func polled(s *message.Step)   { s.Polls = true }
-func lookedUp(s *message.Step) { s.Lookup = true }
-func long(s *message.Step)     { s.Timeout = 3 * lease }
+func renamed(s *handler.Step)  { s.Name = "renamed" }
+func rekeyed(s *handler.Step)  { s.Digest = "another header" }
+func polled(s *handler.Step)   { s.Poll = imitated }
+func lookedUp(s *handler.Step) { s.Lookup = imitated }
+func long(s *handler.Step)     { s.Timeout = 3 * lease }
+func repeated(s *handler.Step) { s.AtLeastOnce = true }
 
-// repeated makes a step at-least-once. message.Step has no field for that, so the model omits the key window instead.
-func repeated(s *message.Step) { s.KeyWindow = 0 }
-
-func atLeastOnce(s message.Step) bool { return s.Keyed && s.KeyWindow == 0 }
+func imitated(context.Context, handler.Call) handler.Outcome {
+	panic("the model emits the outcomes of a request, and makes none")
+}
 
 // single declares a handler that makes one call.
-func single(idempotent bool) message.Declaration {
-	return message.Declaration{Keyed: idempotent, KeyWindow: window}
-}
+func single(idempotent bool) []handler.Step { return []handler.Step{{Idempotent: idempotent}} }
 
-func steps(idempotent ...bool) message.Declaration {
-	var list []message.Step
+func steps(idempotent ...bool) (list []handler.Step) {
 	for i, k := range idempotent {
-		list = append(list, message.Step{Name: stepNames[i], Keyed: k, KeyWindow: window})
+		list = append(list, handler.Step{Name: stepNames[i], Idempotent: k})
 	}
-	d, err := message.Stepwise("task", list...)
-	if err != nil {
-		panic(err)
-	}
-	return d
+	return list
 }
 
 // transitionInput is the input of a decision about the execution.
@@ -373,14 +366,4 @@ func (s *state) applyChange(c execution.Change, digest uint8) {
 	if c.Reopened != nil {
 		s.run, s.asserted, s.outbox = uint8(c.Reopened.Run), c.Reopened.Asserted, uint8(c.Reopened.Run)
 	}
-}
-
-// planOf returns the journal.Plan that a claim would record for the handler d.
-func planOf(d message.Declaration) journal.Plan {
-	plan := journal.Plan{Idempotent: d.Keyed, NonIdempotent: d.KeylessStep()}
-	several := slices.ContainsFunc(d.Steps, func(s message.Step) bool { return !s.Keyed && s.Name != plan.NonIdempotent })
-	for _, s := range d.Calls() {
-		plan.Steps = append(plan.Steps, journal.PlannedStep{Name: s.Name, Digest: s.Plan, Lookup: s.Lookup, AtMostOnce: several && !s.Keyed, AtLeastOnce: atLeastOnce(s)})
-	}
-	return plan
 }

@@ -235,13 +235,13 @@ func (m *model) runStep(s state, w int) {
 	}
 	t.slot[w].op = noOp
 	switch {
-	case !step.Keyed && m.rules.writesCallStarted:
+	case !step.Idempotent && m.rules.writesCallStarted:
 		m.write(&t, w, opStart)
 		m.emit(t, "is about to write callStarted:", w)
-	case !step.Keyed:
+	case !step.Idempotent:
 		t.slot[w].phase = calling
 		m.emit(t, "is about to call without callStarted:", w)
-	case view.keyExpired && !atLeastOnce(step):
+	case view.keyExpired && !step.AtLeastOnce:
 		m.notApplied(&t, w)
 		m.emit(t, "does not call, the key has expired:", w)
 	default:
