@@ -23,12 +23,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-type shipsAtOnce struct{}
-
-func (shipsAtOnce) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
-
-func (shipsAtOnce) Call(context.Context, message.Call) message.Outcome {
-	return message.Outcome{Effect: message.EffectApplied}
+func shipAtOnce(context.Context, handler.Call) handler.Outcome {
+	return handler.Outcome{Kind: handler.Applied}
 }
 
 var balances = decoder.Projection{Container: "balances", PartitionKeyPath: "/account", CreateContainer: true, Event: func(payload jsontext.Value) (receipt.Event, error) {
@@ -47,7 +43,7 @@ func TestFind_ClaimsAndReceiptsOfEverySourceWithoutAScan(t *testing.T) {
 		run := func(queue string, configure func(*workersvc.Config), messages ...message.Message) {
 			_, stop := services.StartWorker(f, queue, func(c *workersvc.Config, _ *process.Deps) {
 				c.Queue, c.Format, c.Key, c.Type, c.HandlersFile = queue, decoder.FormatJSON, ".body.id", "ship", ""
-				c.Handlers = []*handler.Handler{handler.Adapt(shipsAtOnce{})}
+				c.Handlers = []*handler.Handler{{Type: "ship", Steps: []handler.Step{{Call: shipAtOnce}}}}
 				configure(c)
 			})
 			defer stop()

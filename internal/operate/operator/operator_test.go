@@ -39,17 +39,18 @@ type carrier struct {
 	calls map[string]int // by payload
 }
 
-func (*carrier) Declaration() message.Declaration {
-	return message.Declaration{Type: "ship", Keyed: true, KeyWindow: 30 * 24 * time.Hour, Attempts: 1}
+func (c *carrier) handler() *handler.Handler {
+	step := handler.Step{Idempotent: true, KeyWindow: 30 * 24 * time.Hour, Route: handler.Route{Form: handler.Bare}, Call: c.call}
+	return &handler.Handler{Type: "ship", Steps: []handler.Step{step}, Retry: handler.RetryPolicy{Attempts: 1}}
 }
 
-func (c *carrier) Call(_ context.Context, call message.Call) message.Outcome {
+func (c *carrier) call(_ context.Context, call handler.Call) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.calls[string(call.Payload)]++; bytes.Contains(call.Payload, []byte("lost")) {
-		return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+		return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "no response"}}
 	}
-	return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+	return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "no such address"}}
 }
 
 func (c *carrier) counts() map[string]int {
@@ -88,7 +89,7 @@ func inShop(t *testing.T, forwarding bool, test func(*testing.T, *shop)) {
 			c.Topic, c.Subscription, c.RetryQueue = source.Topic, source.Subscription, source.RetryQueue
 			c.Format, c.Key, c.HandlersFile = "json", ".body.id", ""
 			c.Queue, c.EventsTopic = source.Queue, ""
-			c.Handlers = []*handler.Handler{handler.Adapt(s.carrier)}
+			c.Handlers = []*handler.Handler{s.carrier.handler()}
 			c.Projections = []decoder.Projection{{
 				Type: "count", Container: "stock", PartitionKeyPath: "/sku", CreateContainer: true,
 				Event: func(jsontext.Value) (receipt.Event, error) {

@@ -15,14 +15,9 @@ import (
 // loseResponse starts a worker on a queue or subscription, and sends it a task with two steps. The response to the
 // first step's call is lost, so its outcome is unknown.
 func (c *console) loseResponse(entity string, source func(*workersvc.Config)) {
-	step := func(name string) handler.Step {
-		step := handler.Adapt(&c.carrier).Steps[0]
-		step.Name = name
-		return step
-	}
 	services.StartWorker(c.Fixture, "two-steps", func(cfg *workersvc.Config, _ *process.Deps) {
-		h := handler.Adapt(&c.carrier)
-		h.Steps = []handler.Step{step("reserve"), step("ship")}
+		h := c.shipping()
+		h.Steps = []handler.Step{{Name: "reserve", Call: c.ship}, {Name: "ship", Call: c.ship}}
 		cfg.Format, cfg.Key, cfg.Type, cfg.Handlers = "json", ".body.id", "ship", []*handler.Handler{h}
 		source(cfg)
 	})

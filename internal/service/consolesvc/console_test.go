@@ -44,17 +44,19 @@ type carrier struct {
 	effects atomic.Int32
 }
 
-func (*carrier) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
+func (c *carrier) shipping() *handler.Handler {
+	return &handler.Handler{Type: "ship", Steps: []handler.Step{{Call: c.ship}}}
+}
 
-func (c *carrier) Call(_ context.Context, call message.Call) message.Outcome {
+func (c *carrier) ship(_ context.Context, call handler.Call) handler.Outcome {
 	switch {
 	case c.fixed.Load():
 		c.effects.Add(1)
-		return message.Outcome{Effect: message.EffectApplied}
+		return handler.Outcome{Kind: handler.Applied}
 	case bytes.Contains(call.Payload, []byte("lost")):
-		return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+		return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "no response"}}
 	}
-	return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+	return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "no such address"}}
 }
 
 // console is a test fixture: the dashboard for all registered sources, and a worker that runs the fake handler
@@ -92,7 +94,7 @@ func withConsole(t *testing.T, test func(*console)) {
 func (c *console) startWorker() {
 	_, c.stopWorker = services.StartWorker(c.Fixture, "worker", func(cfg *workersvc.Config, _ *process.Deps) {
 		cfg.Queue, cfg.Format, cfg.Key, cfg.Type = "orders", "json", ".body.id", "ship"
-		cfg.Handlers = []*handler.Handler{handler.Adapt(&c.carrier)}
+		cfg.Handlers = []*handler.Handler{c.shipping()}
 	})
 }
 
@@ -349,18 +351,13 @@ func TestConsole_PreviewCountsUnknownOutcomesThatItSkips(t *testing.T) {
 	})
 }
 
-// keyedCarrier is idempotent, so a replay after a lost response is safe.
-type keyedCarrier struct{ carrier }
-
-func (*keyedCarrier) Declaration() message.Declaration {
-	return message.Declaration{Type: "charge", Keyed: true, KeyWindow: 24 * time.Hour, Attempts: 1}
-}
-
 func TestConsole_PreviewMarksASafeReplayOfAnUnknownOutcome(t *testing.T) {
 	withConsole(t, func(c *console) {
 		services.StartWorker(c.Fixture, "keyed", func(cfg *workersvc.Config, _ *process.Deps) {
 			cfg.Queue, cfg.Format, cfg.Key, cfg.Type = "approvals", "json", ".body.id", "charge"
-			cfg.Handlers = []*handler.Handler{handler.Adapt(&keyedCarrier{})}
+			// The call is idempotent, so a replay after a lost response is safe.
+			step := handler.Step{Idempotent: true, KeyWindow: 24 * time.Hour, Route: handler.Route{Form: handler.Bare}, Call: new(carrier).ship}
+			cfg.Handlers = []*handler.Handler{{Type: "charge", Steps: []handler.Step{step}, Retry: handler.RetryPolicy{Attempts: 1}}}
 		})
 		c.send("approvals", `{"id":"lost"}`)
 		c.expect(c.request("/dead-letters/replay", url.Values{"source": {"approvals"}, "filter": {"{}"}}), "for 1 of the 1 to replay.", ">safe, ", "may have succeeded<")

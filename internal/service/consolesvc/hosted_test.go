@@ -254,7 +254,7 @@ func TestHosted_ReachesOnlyItsSources(t *testing.T) {
 		}
 
 		services.StartWorker(c.Fixture, "other", func(cfg *workersvc.Config, _ *process.Deps) {
-			cfg.Queue, cfg.Format, cfg.Key, cfg.Handlers = "retry", "json", ".body.id", []*handler.Handler{handler.Adapt(&c.carrier)}
+			cfg.Queue, cfg.Format, cfg.Key, cfg.Handlers = "retry", "json", ".body.id", []*handler.Handler{c.shipping()}
 		})
 		time.Sleep(time.Minute)
 		c.expect(c.request("/sources/pause", url.Values{"type": {"ship"}, "reason": {"outage"}}, user...), "(403)", "taskctl pause")

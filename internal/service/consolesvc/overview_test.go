@@ -161,7 +161,7 @@ func TestOverview_ShowsWhatNeedsAPersonUntilItIsMended(t *testing.T) {
 func TestOverview_ShowsALateSchedule(t *testing.T) {
 	withConsole(t, func(c *console) {
 		_, stop := services.StartWorker(c.Fixture, "clock", func(cfg *workersvc.Config, _ *process.Deps) {
-			tick := handler.Adapt(&c.carrier)
+			tick := c.shipping()
 			tick.Schedule = &message.Schedule{Cron: "0 * * * *", Zone: "UTC", Missed: message.MissedAll}
 			cfg.Queue, cfg.Format, cfg.Key, cfg.Type, cfg.Handlers = "approvals", "json", ".body.id", "ship", []*handler.Handler{tick}
 		})

@@ -103,7 +103,7 @@ func TestRoutes_StartOnce(t *testing.T) {
 
 		services.StartWorker(c.Fixture, "finisher", func(cfg *workersvc.Config, _ *process.Deps) {
 			cfg.Queue, cfg.RetryQueue, cfg.FinishOnly, cfg.Format, cfg.Key, cfg.Type = "orders", "retry", true, "json", ".body.id", "ship"
-			cfg.Handlers = []*handler.Handler{handler.Adapt(&c.carrier)}
+			cfg.Handlers = []*handler.Handler{c.shipping()}
 		})
 		time.Sleep(time.Second)
 		c.expect(call(503, other, ship), "-finish-only")

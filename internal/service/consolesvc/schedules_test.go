@@ -16,7 +16,7 @@ import (
 // startScheduled starts a worker on the queue "approvals" that ships every five minutes. Virtual time starts on 1 January 2000.
 func (c *console) startScheduled() (stop func()) {
 	_, stop = services.StartWorker(c.Fixture, "scheduled", func(cfg *workersvc.Config, _ *process.Deps) {
-		h := handler.Adapt(&c.carrier)
+		h := c.shipping()
 		h.Schedule = &message.Schedule{Cron: "*/5 * * * *", Zone: "Europe/Berlin", Missed: message.MissedLatest}
 		cfg.Queue, cfg.Format, cfg.Key, cfg.Type, cfg.Handlers = "approvals", "json", ".body.id", "ship", []*handler.Handler{h}
 	})

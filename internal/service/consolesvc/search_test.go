@@ -230,7 +230,7 @@ func TestTask_LinksToEveryChild(t *testing.T) {
 		c.fixed.Store(true)
 		services.StartWorker(c.Fixture, "parent", func(cfg *workersvc.Config, _ *process.Deps) {
 			cfg.Queue, cfg.Format, cfg.Key, cfg.Type = "approvals", "json", ".body.id", "batch"
-			cfg.Handlers = []*handler.Handler{parent, handler.Adapt(&c.carrier)}
+			cfg.Handlers = []*handler.Handler{parent, c.shipping()}
 		})
 		c.send("approvals", `{"id":"parent"}`)
 		c.expectEffects(children)

@@ -86,7 +86,7 @@ func TestStartForm_WarnsOfAKeyThatNoEventHas(t *testing.T) {
 	withConsole(t, func(c *console) {
 		const address = "/sources/start?source=approvals"
 		services.StartWorker(c.Fixture, "events", func(cfg *workersvc.Config, _ *process.Deps) {
-			cfg.Queue, cfg.Format, cfg.Handlers = "approvals", "cloudevents", []*handler.Handler{handler.Adapt(&c.carrier)}
+			cfg.Queue, cfg.Format, cfg.Handlers = "approvals", "cloudevents", []*handler.Handler{c.shipping()}
 		})
 		time.Sleep(time.Second)
 		page := c.request(address, nil)

@@ -11,9 +11,8 @@ import (
 
 func TestAttempts_MustFitInTheKeyWindow(t *testing.T) {
 	for window, warns := range map[time.Duration]bool{24 * time.Hour: false, 6 * time.Hour: false, time.Hour: true} {
-		d := ordinary
-		d.Attempts, d.KeyWindow = 50, window
-		_, log, err := configure(t, withHandler(d))
+		h := &handler.Handler{Type: "t", Steps: []handler.Step{{Idempotent: true, KeyWindow: window}}, Retry: handler.RetryPolicy{Attempts: 50, BackoffMin: time.Second}}
+		_, log, err := configure(t, func(c *Config) { c.Handlers = []*handler.Handler{h} })
 		if err != nil || strings.Contains(log, "H26: t retry.attempts 50") != warns || strings.Contains(log, "WARN") != warns {
 			t.Errorf("window %v: error %v, log:\n%s", window, err, log)
 		}

@@ -1,21 +1,17 @@
 package workersvc
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/message"
 	"oneeffect/internal/service/constraints"
 	"oneeffect/internal/service/process"
 	"oneeffect/test/support/prose"
@@ -30,13 +26,8 @@ func testEnv(more ...string) process.Environment {
 	}, more...)
 }
 
-// declared is a handler that is never called.
-type declared message.Declaration
-
-func (d declared) Declaration() message.Declaration                 { return message.Declaration(d) }
-func (declared) Call(context.Context, message.Call) message.Outcome { return message.Outcome{} }
-
-var ordinary = declared{Type: "t", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second, Attempts: 8, BackoffMin: time.Second, BackoffMax: 5 * time.Minute}
+// ordinary is a step that is never called.
+var ordinary = handler.Step{Idempotent: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second}
 
 // configure runs the startup validation without I/O and returns the service and its log.
 func configure(t *testing.T, change func(*Config), args ...string) (*Service, string, error) {
@@ -60,9 +51,9 @@ func configure(t *testing.T, change func(*Config), args ...string) (*Service, st
 	return s, log.String(), nil
 }
 
-// withHandler adds d as an optional Go handler, and enables it with "go: true" in the YAML.
-func withHandler(d declared) func(*Config) {
-	return func(c *Config) { c.HandlersYAML, c.Optional = []byte("[{ type: t, go: true }]"), []message.Handler{d} }
+// withHandler adds a Go handler of the type "t".
+func withHandler(steps ...handler.Step) func(*Config) {
+	return func(c *Config) { c.Handlers = []*handler.Handler{{Type: "t", Steps: steps}} }
 }
 
 func withYAML(text string) func(*Config) {
@@ -266,29 +257,13 @@ func TestParse_ReportsAllErrors(t *testing.T) {
 // A handler is rejected if it has so many steps that their results might not fit in a claim (constraints/H27).
 func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) {
 	for steps, fits := range map[int]bool{8: true, 200: false} {
-		d := ordinary
+		var list []handler.Step
 		for n := range steps {
-			d.Steps = append(d.Steps, message.Step{Name: fmt.Sprint(n), Timeout: time.Millisecond, Keyed: true, KeyWindow: d.KeyWindow})
+			list = append(list, handler.Step{Name: fmt.Sprint(n), Timeout: time.Millisecond, Idempotent: true, KeyWindow: ordinary.KeyWindow})
 		}
-		if _, _, err := configure(t, withHandler(d)); strings.Contains(fmt.Sprint(err), "H27: ") == fits {
+		if _, _, err := configure(t, withHandler(list...)); strings.Contains(fmt.Sprint(err), "H27: ") == fits {
 			t.Errorf("%d steps: %v", steps, err)
 		}
-	}
-}
-
-// A handler's declared idempotency and key window must agree with those of its steps. Otherwise a non-idempotent
-// call could be repeated (worker/W1).
-func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) {
-	keyed := message.Step{Name: "mail", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: time.Second}
-	keyless := message.Step{Name: "letter", Timeout: time.Second}
-	for _, d := range []declared{
-		{Keyed: true, Steps: []message.Step{keyed, keyless}, KeyWindow: 24 * time.Hour, Timeout: time.Second},
-		{Keyed: true, Steps: []message.Step{keyed}, KeyWindow: 48 * time.Hour, Timeout: time.Second},
-		{Keyed: true, Steps: []message.Step{keyless, {Name: "label"}}, Timeout: time.Second},
-	} {
-		d.Type, d.Attempts, d.BackoffMin, d.BackoffMax = "t", 8, time.Second, time.Minute
-		_, _, err := configure(t, withHandler(d))
-		wantError(t, err, "declaration of t")
 	}
 }
 
@@ -303,27 +278,8 @@ func TestHandlers_EntraAuthNeedsAnIdentity(t *testing.T) {
 	wantError(t, err, "AZURE_TOKEN_CREDENTIALS", "t signs in")
 }
 
-func TestHandlers_OptionalOnesRunOnlyIfListed(t *testing.T) {
-	other := ordinary
-	other.Type = "other"
-	optional := func(handlers ...message.Handler) func(*Config) {
-		return func(c *Config) { c.HandlersYAML, c.Optional = []byte("[{ type: t, go: true }]"), handlers }
-	}
-	s, _, err := configure(t, optional(other, ordinary))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := slices.Collect(maps.Keys(s.handlers)); !slices.Equal(got, []string{"t"}) {
-		t.Errorf("handlers = %v, want only t", got)
-	}
-	for _, change := range []func(*Config){optional(), optional(other), optional(ordinary, ordinary)} {
-		_, _, err := configure(t, change)
-		wantError(t, err, "own.go")
-	}
-}
-
 func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
-	s, log, err := configure(t, withHandler(declared{Type: "t", Keyed: true, KeyWindow: time.Hour}))
+	s, log, err := configure(t, withHandler(handler.Step{Idempotent: true, KeyWindow: time.Hour}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,13 +23,13 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-type ship struct{}
-
-func (ship) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
-
-func (ship) Call(context.Context, message.Call) message.Outcome {
-	return message.Outcome{Effect: message.EffectApplied}
+// shipping returns a non-idempotent handler of the type "ship", whose calls have the outcome o.
+func shipping(o handler.Outcome) []*handler.Handler {
+	call := func(context.Context, handler.Call) handler.Outcome { return o }
+	return []*handler.Handler{{Type: "ship", Steps: []handler.Step{{Call: call}}}}
 }
+
+var shipped = handler.Outcome{Kind: handler.Applied}
 
 func withOrders(t *testing.T, test func(*testing.T, *fixture.Fixture)) {
 	o := fixture.Options{}
@@ -40,7 +40,7 @@ func withOrders(t *testing.T, test func(*testing.T, *fixture.Fixture)) {
 func startShipping(f *fixture.Fixture, id string) (stop func()) {
 	_, stop = services.StartWorker(f, id, func(c *workersvc.Config, _ *process.Deps) {
 		c.Queue, c.RetryQueue, c.Format, c.Key, c.Type = "orders", "retry", "json", ".body.id", "ship"
-		c.Handlers = []*handler.Handler{handler.Adapt(ship{})}
+		c.Handlers = shipping(shipped)
 	})
 	return stop
 }
@@ -171,24 +171,18 @@ func TestRegistration_WarnsOnceOfAConsumerInTwoNamespaces(t *testing.T) {
 	})
 }
 
-type failingShip struct{ ship }
-
-func (failingShip) Call(context.Context, message.Call) message.Outcome {
-	return message.Outcome{Effect: message.EffectUnknown, Class: message.FailureTimeout}
-}
-
 func TestRegistration_BreakerIsNotSharedWithAnotherNamespace(t *testing.T) {
 	for consumer, want := range map[string]int{"orders": 1, "other": 0} {
 		withOrders(t, func(t *testing.T, f *fixture.Fixture) {
 			services.StartWorker(f, "b", func(c *workersvc.Config, _ *process.Deps) {
 				c.ConnectionString = strings.Replace(c.ConnectionString, "bus.example", "other.example", 1)
 				c.Queue, c.Format, c.Key, c.Type, c.Consumer = "orders", "json", ".body.id", "ship", consumer
-				c.Handlers = []*handler.Handler{handler.Adapt(failingShip{})}
+				c.Handlers = shipping(handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Class: message.FailureTimeout}})
 			})
 			sendOrders(f, 3)
 			time.Sleep(20 * time.Second)
 			services.StartWorker(f, "a", func(c *workersvc.Config, d *process.Deps) {
-				c.Queue, c.Format, c.Key, c.Handlers = "orders", "json", ".body.id", []*handler.Handler{handler.Adapt(ship{})}
+				c.Queue, c.Format, c.Key, c.Handlers = "orders", "json", ".body.id", shipping(shipped)
 				d.Log = slog.New(slog.NewTextHandler(f.Log, nil)) // "circuit breaker adopted" is logged below warning level
 			})
 			time.Sleep(20 * time.Second)

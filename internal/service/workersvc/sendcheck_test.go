@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/core/handler"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/service/process"
 	"oneeffect/internal/service/workersvc"
@@ -43,7 +42,7 @@ func TestSendCheck_FollowsTheRoleAndSendsNothing(t *testing.T) {
 			rule := f.Arm(test.fault)
 			services.StartWorker(f, "a", func(c *workersvc.Config, _ *process.Deps) {
 				c.Queue, c.Format, c.Key, c.SendTo = "orders", "json", ".body.id", "retry, orders,missing,retry,"
-				c.Handlers = []*handler.Handler{handler.Adapt(ship{})}
+				c.Handlers = shipping(shipped)
 			})
 			expectAfter(20*time.Second, test.want)
 			expectAfter(3*registry.Interval, test.want)
@@ -67,7 +66,7 @@ func TestSendCheck_IncludesTheEventsTopicOnce(t *testing.T) {
 			f.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "attach", Entity: "task-events"}, Do: "answer", Condition: "amqp:unauthorized-access"})
 			services.StartWorker(f, "a", func(c *workersvc.Config, _ *process.Deps) {
 				c.Queue, c.Format, c.Key, c.SendTo, c.EventsTopic = "orders", "json", ".body.id", sendTo, "task-events"
-				c.Handlers = []*handler.Handler{handler.Adapt(ship{})}
+				c.Handlers = shipping(shipped)
 			})
 			time.Sleep(20 * time.Second)
 			fleet, err := services.Open(f, "tool").Cosmos.Fleet(f.Context())
@@ -96,7 +95,7 @@ func TestSendCheck_AcceptsTheTemplatesSpelling(t *testing.T) {
 	withOrders(t, func(t *testing.T, f *fixture.Fixture) {
 		services.StartWorker(f, "a", func(c *workersvc.Config, _ *process.Deps) {
 			c.Queue, c.Format, c.Key, c.SendTo = "orders", "json", ".body.id", "queues/retry,retry,Topics/eu~shipped,eu/shipped,topics~old"
-			c.Handlers = []*handler.Handler{handler.Adapt(ship{})}
+			c.Handlers = shipping(shipped)
 		})
 		time.Sleep(time.Second)
 		if got := fmt.Sprint(report(f, services.Open(f, "tool")).Workers[0].SendTo); got != "[eu/shipped retry topics/old]" {
