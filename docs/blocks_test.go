@@ -199,7 +199,7 @@ func readRepository(t *testing.T) *repository {
 	} {
 		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)
 	}
-	r.words["taskctl"] = append(r.words["taskctl"], literals(t, filepath.Join(root, "internal", "taskctl", "drill"))...)
+	r.words["local"] = append(r.words["local"], literals(t, filepath.Join(root, "test", "drill"))...)
 	return r
 }
 

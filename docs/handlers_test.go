@@ -29,7 +29,7 @@ func checkHandlers(text string) error {
 
 func TestShippedHandlers_LoadWithoutAWarning(t *testing.T) {
 	commentedOut := regexp.MustCompile(`(?m)^# (- type|  )`)
-	for _, pattern := range []string{"handlers.yaml", "examples/*/*.yaml", "internal/taskctl/*/*.yaml", "test/harness/*/handlers.yaml"} {
+	for _, pattern := range []string{"handlers.yaml", "examples/*/*.yaml", "test/drill/*.yaml", "test/harness/*/handlers.yaml"} {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
 		if len(files) == 0 {
 			t.Errorf("no file matches %s: %v", pattern, err)

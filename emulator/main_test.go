@@ -376,7 +376,7 @@ func TestReadConfig_BuiltInMatchesFile(t *testing.T) {
 		t.Errorf("built in is %+v, in the file %+v", builtIn, file)
 	}
 	text := strings.ToLower(fmt.Sprintf("%+v", file.Namespace))
-	for _, name := range []string{"tasks", "task-events", "orchestrator", "reservations", "inventory", "evidence", "probes"} {
+	for _, name := range []string{"tasks", "task-events", "orchestrator", "reservations", "inventory"} {
 		if !strings.Contains(text, name) {
 			t.Errorf("there is no %s in %s", name, text)
 		}

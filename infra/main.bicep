@@ -69,9 +69,6 @@ param collectorCpu string = '0.5'
 @allowed(['Basic', 'Standard', 'Premium'])
 param registryTier string = 'Standard'
 
-@description('Create the separate topic and database that taskctl evidence run requires.')
-param evidence bool = false
-
 @description('Lock duration of the task queue. A shorter lock recovers sooner from a crash and is renewed more often.')
 @minValue(15)
 @maxValue(300)
@@ -119,9 +116,7 @@ var abbreviations = loadJsonContent('abbreviations.json')
 var token = toLower(uniqueString(subscription().id, environmentName, location))
 var tags = { 'azd-env-name': environmentName }
 var maxThroughput = cosmosCapacity == 'serverless' ? 0 : cosmosMaxThroughput
-var containerIds = ['claims', 'executions', 'inventory', 'webhooks']
 var entities = ['tasks', 'task-events', 'reservations', 'inventory-retry']
-var withEvidence = evidence && !empty(operatorPrincipalId)
 var withAlerts = !contains(['alerts', 'all'], omitMonitoring)
 var withDiagnostics = !contains(['diagnostics', 'all'], omitMonitoring)
 var groupName = '${abbreviations.resourceGroup}${environmentName}'
@@ -213,10 +208,9 @@ module destinations 'modules/servicebus-destinations.bicep' = {
     principalId: identities.outputs.workerPrincipalId
     sendTo: sendTo
     create: createDestinations
-    createdElsewhere: concat(entities, notifications ? ['task-notifications'] : [], withEvidence ? ['evidence'] : [])
+    createdElsewhere: concat(entities, notifications ? ['task-notifications'] : [])
     grantedElsewhere: ['tasks', 'task-events']
   }
-  dependsOn: [evidenceTopic]
 }
 
 module cosmos 'modules/cosmos.bicep' = {
@@ -239,28 +233,8 @@ module database 'modules/database.bicep' = {
   params: {
     accountName: cosmos.outputs.accountName
     name: 'oneeffect'
-    containerIds: concat(containerIds, ['preflight'])
+    containerIds: ['claims', 'executions', 'inventory', 'webhooks', 'preflight']
     maxThroughput: maxThroughput
-  }
-}
-
-module evidenceDatabase 'modules/database.bicep' = if (withEvidence) {
-  name: 'evidence-database'
-  scope: resourceGroup(accountSubscription, accountGroup)
-  params: {
-    accountName: cosmos.outputs.accountName
-    name: 'oneeffect-evidence'
-    containerIds: containerIds
-    maxThroughput: maxThroughput
-  }
-}
-
-module evidenceTopic 'modules/evidence.bicep' = if (withEvidence) {
-  name: 'evidence'
-  scope: group
-  params: {
-    namespaceName: servicebus.outputs.namespaceName
-    operatorPrincipalId: operatorPrincipalId
   }
 }
 
@@ -280,11 +254,10 @@ module cosmosRoles 'modules/cosmos-roles.bicep' = {
       { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/preflight', key: 'preflight' }
       // For taskctl upgrade, which records the format version in the claims container.
       { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
-      { principal: evidence ? operatorPrincipalId : '', role: 'write', scope: '/dbs/oneeffect-evidence', key: 'evidence' }
     ]
   }
   // Assign roles after every other change to the account, because an assignment needs an exclusive lock.
-  dependsOn: [database, evidenceDatabase, endpoints]
+  dependsOn: [database, endpoints]
 }
 
 module vault 'modules/vault.bicep' = {

@@ -18,6 +18,9 @@ import (
 
 func main() {
 	err := harness.Run(signalContext(), os.Args[1:], os.Stdout, os.Stderr)
+	if code, ok := errors.AsType[harness.ExitError](err); ok {
+		os.Exit(int(code))
+	}
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "local:", err)
 		os.Exit(1)

@@ -13,7 +13,7 @@ func TestProvision_FollowsARestoredAccount(t *testing.T) {
 	must(t, err)
 	var grants, endpoints []string
 	for _, account := range []string{"", "restored", "restored-again"} {
-		env := newEnvironment(map[string]string{"ONEEFFECT_PRIVATE_NETWORK": "true", "ONEEFFECT_EVIDENCE": "true"})
+		env := newEnvironment(map[string]string{"ONEEFFECT_PRIVATE_NETWORK": "true"})
 		if account != "" {
 			env["ONEEFFECT_COSMOS_ID"] = existing + "Microsoft.DocumentDB/databaseAccounts/" + account
 		}
@@ -35,7 +35,7 @@ func TestProvision_FollowsARestoredAccount(t *testing.T) {
 			t.Errorf("grants %q, want %q", got, grants)
 		}
 		expect(t, encode(t, resources), `!"Type":"Microsoft.DocumentDB/databaseAccounts"`, "!cosmos-"+strings.TrimPrefix(env["ONEEFFECT_SERVICEBUS_NAME"], "sb-"),
-			`"Name":"`+account+`/oneeffect/claims"`, `"Name":"`+account+`/oneeffect-evidence/claims"`)
+			`"Name":"`+account+`/oneeffect/claims"`)
 		expect(t, app(t, resources, "store throttles"), "databaseAccounts/"+account)
 		expect(t, encode(t, agree.OfType(resources, "diagnosticSettings")), "databaseAccounts/"+account)
 		for _, service := range agree.Processes {

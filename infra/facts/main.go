@@ -24,7 +24,6 @@ import (
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/service/constraints"
 	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/taskctl/evidence/probe"
 )
 
 func main() {
@@ -48,7 +47,6 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 			"worker": message.Tasks, "orchestrator": message.TaskEvents + "/" + message.Orchestrator, "projector": inventory.Topic + "/" + inventory.Subscription,
 		},
 		Containers: cosmos.Table(),
-		Probes:     probes{Topic: probe.Topic, Subscription: probe.Subscription, Database: probe.Database, Lock: probe.Lock.String()},
 	}
 	if *handlers != "" {
 		settings, err := complete(stdin, *handlers)
@@ -67,11 +65,7 @@ type relied struct {
 	Sources       map[string]string // by service: the entity it consumes
 	Subscriptions map[string]string // the name of the required subscription of each topic
 	Containers    []cosmos.Container
-	Probes        probes
 }
-
-// probes names the resources that only `taskctl evidence run` uses. Lock is the subscription's lock duration.
-type probes struct{ Topic, Subscription, Database, Lock string }
 
 // complete reads a deployment's settings, and adds the code's constants and the handlers' declarations.
 func complete(from io.Reader, handlers string) (constraints.Settings, error) {

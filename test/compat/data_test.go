@@ -108,5 +108,5 @@ func testEvidence(t *testing.T, release version) {
 	if err != nil || len(records) == 0 {
 		t.Fatalf("the release wrote no records: %v", err)
 	}
-	t.Log(strings.TrimSpace(current.run(t, current.bin("taskctl"), "evidence", "verify", records[0])))
+	t.Log(strings.TrimSpace(current.run(t, current.bin("local"), "evidence", "verify", records[0])))
 }

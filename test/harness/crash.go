@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	proof "oneeffect/internal/taskctl/evidence"
+	proof "oneeffect/test/evidence"
 )
 
 // cellBound is the timeout of one test case of the crash matrix. Only a heavily loaded machine comes near it.
@@ -197,7 +197,7 @@ func (r *crashing) closeRecord() error {
 	if err := os.WriteFile(path, page.Bytes(), 0o640); err != nil {
 		return fmt.Errorf("write the evidence report: %w", err)
 	}
-	fmt.Fprintf(r.out, "page %s\nhead %s (store this hash where writers of the records cannot change it; check it with taskctl evidence verify --head)\n", path, head)
+	fmt.Fprintf(r.out, "page %s\nhead %s (store this hash where writers of the records cannot change it; check it with local evidence verify --head)\n", path, head)
 	return nil
 }
 

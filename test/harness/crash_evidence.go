@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 
 	"oneeffect/internal/message"
-	proof "oneeffect/internal/taskctl/evidence"
+	proof "oneeffect/test/evidence"
 )
 
 // signals describes, for the evidence log, what is done to the process in each mode.

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/message"
-	proof "oneeffect/internal/taskctl/evidence"
+	proof "oneeffect/test/evidence"
 
 	"oneeffect/test/support/patch"
 )

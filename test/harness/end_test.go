@@ -50,7 +50,7 @@ func stand(t *testing.T) *standing {
 		}()
 	}
 	bin := programsOnly(t)
-	s.cmd = exec.Command(filepath.Join(bin, "local"), "up", "-dir="+s.dir, "-data=", "-evidence=", "-handlers="+filepath.Join("..", "..", "handlers.yaml"),
+	s.cmd = exec.Command(filepath.Join(bin, "local"), "up", "-dir="+s.dir, "-data=", "-handlers="+filepath.Join("..", "..", "handlers.yaml"),
 		"-amqp="+anywhere, "-cosmos="+anywhere, "-downstream="+anywhere, "-control="+anywhere, "-api="+anywhere, "-projector="+anywhere)
 	out, err := s.cmd.StdoutPipe()
 	if err == nil {

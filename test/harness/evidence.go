@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	_ "embed"
 	"flag"
 	"fmt"
 	"io"
@@ -12,14 +13,19 @@ import (
 	"time"
 
 	"oneeffect/internal/azure/cosmos"
-	"oneeffect/internal/taskctl/evidence/probe"
+	"oneeffect/test/evidence/probe"
 )
 
 // elsewhere is the environment variable that makes "local evidence" use existing endpoints instead of new
 // emulators.
 const elsewhere = "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"
 
-// evidence runs `taskctl evidence run`. It starts emulators for that run unless ONEEFFECT_TASKCTL_COSMOS_ENDPOINT is
+// probeEntities declares the probes' topic and subscription. The subscription's lock duration is probe.Lock.
+//
+//go:embed evidence/servicebus.json
+var probeEntities []byte
+
+// evidence runs `local evidence run`. It starts emulators for that run unless ONEEFFECT_TASKCTL_COSMOS_ENDPOINT is
 // set.
 func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local evidence", flag.ContinueOnError)
@@ -39,7 +45,7 @@ func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(logs) // this removes only the emulators' logs; taskctl writes its results elsewhere
+		defer os.RemoveAll(logs) // this removes only the emulators' logs; the run writes its results elsewhere
 		s := &system{bin: bin, dir: logs}
 		defer s.stop()
 		if err := s.forProbes(ctx, *entra); err != nil {
@@ -50,17 +56,17 @@ func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.
 			command = append(command, flagOf(flag))
 		}
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(bin, "taskctl"), command...)
+	cmd := exec.CommandContext(ctx, filepath.Join(bin, "local"), command...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), environment...), stdout, stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets taskctl stop its children
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets it stop its children
 	cmd.WaitDelay = stopGrace
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("taskctl evidence run: %w", err)
+		return fmt.Errorf("evidence run: %w", err)
 	}
 	return nil
 }
 
-// flagOf converts a service's -flag to taskctl's --flag, and returns other arguments unchanged.
+// flagOf converts a service's -flag to the form --flag, and returns other arguments unchanged.
 func flagOf(word string) string {
 	if len(word) > 1 && word[0] == '-' && word[1] != '-' {
 		return "-" + word
@@ -68,11 +74,15 @@ func flagOf(word string) string {
 	return word
 }
 
-// forProbes starts the emulators for `taskctl evidence run`. If that run will use Microsoft Entra ID, it also
+// forProbes starts the emulators for `local evidence run`. If that run will use Microsoft Entra ID, it also
 // creates the database with the account key. An Entra identity cannot create one, either in Azure or in the
 // emulator.
 func (s *system) forProbes(ctx context.Context, entra bool) error {
-	args := []string{"-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0"}
+	entities := filepath.Join(s.dir, "servicebus.json")
+	if err := os.WriteFile(entities, probeEntities, 0o600); err != nil {
+		return fmt.Errorf("write the probes' entities: %w", err)
+	}
+	args := []string{"-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0", "-config=" + entities}
 	if !entra {
 		return s.emulator(ctx, args...)
 	}

@@ -36,7 +36,7 @@ func program(t *testing.T, name string, args ...string) (out string, status int)
 
 func lastLine(text string) string { return text[strings.LastIndex(text, "\n")+1:] }
 
-// The probes of `taskctl evidence run` pass against real processes. They must fail if the projector is changed to
+// The probes of `local evidence run` pass against real processes. They must fail if the projector is changed to
 // apply events with stale versions.
 func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 	t.Parallel()
@@ -49,7 +49,7 @@ func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 		if last := lastLine(out); last != "evidence: 6 probes, 6 as expected, chain intact" || status != 0 {
 			t.Fatalf("exit status %d\n%s", status, out)
 		}
-		verifyRun(t, filepath.Join(bin, "taskctl"), dir)
+		verifyRun(t, filepath.Join(bin, "local"), dir)
 	})
 	t.Run("with TLS and a managed identity", func(t *testing.T) {
 		t.Parallel()
@@ -68,15 +68,15 @@ func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 	})
 }
 
-// verifyRun checks that the evidence log in dir passes `taskctl evidence verify`, and no longer passes once a value
+// verifyRun checks that the evidence log in dir passes `local evidence verify`, and no longer passes once a value
 // in it is changed.
-func verifyRun(t *testing.T, taskctl, dir string) {
+func verifyRun(t *testing.T, local, dir string) {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "*", "records.jsonl"))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("records: %v, %v, want one file", found, err)
 	}
-	out, status := program(t, taskctl, "evidence", "verify", found[0])
+	out, status := program(t, local, "evidence", "verify", found[0])
 	if last := lastLine(out); last != "verify: 41 records, 6 of 6 probes as expected, chain intact, 31 of 31 preflight verdicts as expected" || status != 0 {
 		t.Errorf("verify: exit status %d\n%s", status, out)
 	}
@@ -91,24 +91,20 @@ func verifyRun(t *testing.T, taskctl, dir string) {
 	if err := os.WriteFile(found[0], bytes.Replace(text, []byte(`"stock":94`), []byte(`"stock":97`), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, status := program(t, taskctl, "evidence", "verify", found[0]); status != 1 || !strings.Contains(lastLine(out), ", chain broken, ") {
+	if out, status := program(t, local, "evidence", "verify", found[0]); status != 1 || !strings.Contains(lastLine(out), ", chain broken, ") {
 		t.Errorf("verify of a changed file: exit status %d\n%s", status, out)
 	}
 }
 
-// withoutVersionRule returns a directory of binaries with a deliberate bug: taskctl's projector applies an event
+// withoutVersionRule returns a directory of binaries with a deliberate bug: the probes' projector applies an event
 // even if its version is not newer than the stored item's.
 func withoutVersionRule(t *testing.T, good string) (bin string) {
 	t.Helper()
-	bin = buildBroken(t, "./cmd/taskctl", map[string][2]string{
+	bin = buildBroken(t, "./cmd/local", map[string][2]string{
 		"core/receipt/receipt.go": {"e.Version <= current.Version", "false"},
 	})
-	// Use hard links. The command "local" runs the binaries in its own directory. It would follow a symbolic link back
-	// to the original directory, whose taskctl has no bug.
-	for _, program := range []string{"emulator", "local"} {
-		if err := os.Link(filepath.Join(good, program), filepath.Join(bin, program)); err != nil {
-			t.Fatal(err)
-		}
+	if err := os.Link(filepath.Join(good, "emulator"), filepath.Join(bin, "emulator")); err != nil {
+		t.Fatal(err)
 	}
 	return bin
 }

@@ -8,6 +8,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
+
+	drills "oneeffect/test/drill"
 )
 
 const usage = `Usage: local COMMAND [flags]
@@ -22,7 +25,17 @@ Commands:
   soak        run constant load with kills and faults, then count the effects
   drill       scale workers out and in, count an outage's dead letters and time takeovers
 
+Commands that start no emulators:
+  evidence verify FILE  check recorded evidence, offline
+  evidence run          run the receipt probes on existing endpoints
+  drill zombie          pause a worker of "local up" past its lease, and check that its write is fenced
+
 Run "local COMMAND -h" for a command's flags`
+
+// ExitError is the exit code of a command that has already printed its error.
+type ExitError int
+
+func (e ExitError) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
 // Run executes the subcommand in args. It looks for the services' binaries in the directory of the running binary.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
@@ -34,6 +47,12 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return fmt.Errorf("locate the service binaries: %w", err)
 	}
 	bin := filepath.Dir(program)
+	if len(args) > 1 && (args[0] == "evidence" || args[0] == "drill") && !strings.HasPrefix(args[1], "-") {
+		if code := drills.Run(ctx, args, os.Environ(), stdout, stderr); code != 0 {
+			return ExitError(code)
+		}
+		return nil
+	}
 	switch args[0] {
 	case "-h", "-help", "--help", "help":
 		fmt.Fprintln(stderr, usage)

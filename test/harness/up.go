@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"time"
 
 	"oneeffect/internal/service/inventory"
@@ -37,7 +36,6 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	handlers := flags.String("handlers", "handlers.yaml", "file that declares the handlers")
 	dir := flags.String("dir", ".local/log", "`directory` for logs")
 	data := flags.String("data", ".local/data", "`directory` for the emulators' messages and documents; delete it to reset them; empty stores them in memory")
-	proofs := flags.String("evidence", "evidence", "evidence `directory` to show in the dashboard, if it exists")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -67,7 +65,7 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 		return err
 	}
 	db.Close()
-	if err := s.orchestrator(ctx, *api, shown(*proofs)...); err != nil {
+	if err := s.orchestrator(ctx, *api); err != nil {
 		return err
 	}
 	for _, id := range []string{"worker-1", "worker-2"} {
@@ -87,14 +85,6 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	}
 	fmt.Fprintln(stdout, "everything runs; Ctrl-C stops it")
 	return s.failed(ctx)
-}
-
-// shown returns the orchestrator's -evidence flag, or nil if the directory does not exist.
-func shown(dir string) []string {
-	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return nil
-	}
-	return []string{"-evidence", dir}
 }
 
 // sampleBound is the timeout of the sample task.

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The test runs "taskctl drill zombie" against real processes. The late write of a frozen worker must be rejected
+// The test runs "local drill zombie" against real processes. The late write of a frozen worker must be rejected
 // (claim/C4). The drill must fail if Cosmos DB ignores If-Match.
 func TestZombieDrill_SeesFencedWriteAndOneEffect(t *testing.T) {
 	t.Parallel()
@@ -37,7 +37,7 @@ func TestZombieDrill_SeesFencedWriteAndOneEffect(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "taskctl"), "drill", "zombie", "--cosmos-endpoint="+s.cosmosURL(),
+			cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "local"), "drill", "zombie", "--cosmos-endpoint="+s.cosmosURL(),
 				"--orchestrator-url=http://"+s.api, "--control-url=http://"+s.control, "--downstream-url=http://"+s.downstream)
 			cmd.Env = append(os.Environ(), "SERVICEBUS_CONNECTION_STRING="+s.connectionString(), "TMPDIR="+t.TempDir())
 			out, err := cmd.Output()

@@ -3,30 +3,30 @@ package mutation
 // evidenceMutants break the invariants of packages evidence and preflight.
 var evidenceMutants = []mutant{
 	{
-		"V1", "a record without its residual risk is written", "taskctl/evidence/run.go",
+		"V1", "a record without its residual risk is written", "../test/evidence/run.go",
 		`if missing := record.missing(); len(missing) > 0 {`, `if missing := record.missing(); len(missing) > 1 {`,
-		"taskctl/evidence.TestAppend_RejectsIncompleteRecord",
+		"../test/evidence.TestAppend_RejectsIncompleteRecord",
 	},
 	{
-		"V1", "verification ignores a missing field", "taskctl/evidence/verify.go",
+		"V1", "verification ignores a missing field", "../test/evidence/verify.go",
 		`if missing := loose.missing(); len(missing) > 0 {`, `if missing := loose.missing(); len(missing) > 1 {`,
-		"taskctl/evidence.TestVerify_DetectsForgedContentInIntactChain",
+		"../test/evidence.TestVerify_DetectsForgedContentInIntactChain",
 	},
 	{
-		"V2", "a record's stated class is trusted", "taskctl/evidence/verify.go",
+		"V2", "a record's stated class is trusted", "../test/evidence/verify.go",
 		`derived != r.Observed {`, `derived != r.Observed && r.Observed == "" {`,
-		"taskctl/evidence.TestVerify_DetectsForgedContentInIntactChain",
+		"../test/evidence.TestVerify_DetectsForgedContentInIntactChain",
 	},
 	{
-		"V2", "the class that the projector reported is not compared", "taskctl/evidence/class.go",
+		"V2", "the class that the projector reported is not compared", "../test/evidence/class.go",
 		`	if class != last.Reported {
 		return Unclassified
 	}
 `, ``,
-		"taskctl/evidence.TestClass_FollowsFromStoredState",
+		"../test/evidence.TestClass_FollowsFromStoredState",
 	},
 	{
-		"V2", "an effect without a receipt counts as applied", "taskctl/evidence/class.go",
+		"V2", "an effect without a receipt counts as applied", "../test/evidence/class.go",
 		`	case stands == nil:
 		return Unclassified
 `, `	case stands == nil && after.has(sent, before):
@@ -34,56 +34,56 @@ var evidenceMutants = []mutant{
 	case stands == nil:
 		return Unclassified
 `,
-		"taskctl/evidence.TestClass_FollowsFromStoredState",
+		"../test/evidence.TestClass_FollowsFromStoredState",
 	},
 	{
-		"V3", "hashes are not recomputed", "taskctl/evidence/verify.go",
+		"V3", "hashes are not recomputed", "../test/evidence/verify.go",
 		`computed != hash {`, `computed != hash && hash == "" {`,
-		"taskctl/evidence.TestVerify_DetectsAnyChangedValue",
+		"../test/evidence.TestVerify_DetectsAnyChangedValue",
 	},
 	{
-		"V3", "the link to the previous record is not checked", "taskctl/evidence/verify.go",
+		"V3", "the link to the previous record is not checked", "../test/evidence/verify.go",
 		`if previous != v.previous {`, `if previous != v.previous && previous == "" {`,
-		"taskctl/evidence.TestVerify_DetectsRemovedAddedOrMovedRecord",
+		"../test/evidence.TestVerify_DetectsRemovedAddedOrMovedRecord",
 	},
 	{
-		"V4", "a chain passes without a manifest or an expected head", "taskctl/evidence/verify.go",
+		"V4", "a chain passes without a manifest or an expected head", "../test/evidence/verify.go",
 		`	if manifest == nil {
 		if head == "" {`, `	if manifest == nil {
 		if head == "" && v.Head == "" {`,
-		"taskctl/evidence.TestVerify_DetectsRecomputedChainByHead",
+		"../test/evidence.TestVerify_DetectsRecomputedChainByHead",
 	},
 	{
-		"V4", "the expected head is not compared", "taskctl/evidence/verify.go",
+		"V4", "the expected head is not compared", "../test/evidence/verify.go",
 		`if head != "" && head != v.Head {`, `if head != "" && v.Head == "" {`,
-		"taskctl/evidence.TestVerify_DetectsRecomputedChainByHead",
+		"../test/evidence.TestVerify_DetectsRecomputedChainByHead",
 	},
 	{
-		"V5", "all runs share one directory", "taskctl/evidence/run.go",
+		"V5", "all runs share one directory", "../test/evidence/run.go",
 		`r.dir = filepath.Join(dir, r.name)`, `r.dir = filepath.Join(dir, "run")`,
-		"taskctl/evidence.TestRun_SerialisesAppendsInItsOwnDirectory",
+		"../test/evidence.TestRun_SerialisesAppendsInItsOwnDirectory",
 	},
 	{
-		"V6", "a probe may be left out", "taskctl/evidence/verify.go",
+		"V6", "a probe may be left out", "../test/evidence/verify.go",
 		`if found != 1 {`, `if found > 1 {`,
-		"taskctl/evidence.TestVerify_DetectsForgedContentInIntactChain",
+		"../test/evidence.TestVerify_DetectsForgedContentInIntactChain",
 	},
 	{
-		"V7", "a source that is due for review fails the run", "taskctl/evidence/verify.go",
+		"V7", "a source that is due for review fails the run", "../test/evidence/verify.go",
 		`return !failed && len(r.Problems) == 0
 }`, `return !failed && len(r.Problems) == 0 && len(r.Notices(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) == 0
 }`,
-		"taskctl/evidence.TestVerify_PassesCompleteRun",
+		"../test/evidence.TestVerify_PassesCompleteRun",
 	},
 	{
-		"V8", "an invalid run contradicts what its probes saw", "taskctl/evidence/page.go",
+		"V8", "an invalid run contradicts what its probes saw", "../test/evidence/page.go",
 		`shown := len(v.Invalid()) == 0 && `, `shown := `,
-		"taskctl/evidence.TestWritePage_FailedPreflightWithdrawsConclusions",
+		"../test/evidence.TestWritePage_FailedPreflightWithdrawsConclusions",
 	},
 	{
-		"V8", "a failed preflight check is ignored", "taskctl/evidence/verify.go",
+		"V8", "a failed preflight check is ignored", "../test/evidence/verify.go",
 		`if record.Preflight != nil && !record.Preflight.Holds {`, `if record.Preflight != nil && record.Preflight.Reliance == "" {`,
-		"taskctl/evidence.TestWritePage_FailedPreflightWithdrawsConclusions",
+		"../test/evidence.TestWritePage_FailedPreflightWithdrawsConclusions",
 	},
 	{
 		"F5", "no probe queries with IS_STRING", "azure/preflight/forms.go",

@@ -148,7 +148,7 @@ func TestTable_TestsPassWithoutMutants(t *testing.T) {
 // coveredPackages lists the packages in which each documented invariant must have a mutant that breaks it.
 var coveredPackages = []string{
 	"core/claim", "core/worker", "call/httpcall", "core/execution", "orchestrator", "queue/deadletter", "operate/api",
-	"core/receipt", "core/projector", "core/exclusive", "core/progress", "azure/outgoing", "taskctl/evidence", "../emulator/disk",
+	"core/receipt", "core/projector", "core/exclusive", "core/progress", "azure/outgoing", "../test/evidence", "../emulator/disk",
 }
 
 var invariantID = regexp.MustCompile(`(?m)^//\s{1,4}([A-Z][0-9]+)\s`)

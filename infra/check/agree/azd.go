@@ -19,7 +19,7 @@ import (
 func inputs() map[string]string {
 	env := map[string]string{
 		"AZURE_ENV_NAME": "check", "AZURE_PRINCIPAL_ID": "<operator.principalId>", "ONEEFFECT_WEBHOOK_SOURCE": "billing",
-		"ONEEFFECT_NOTIFICATIONS": "true", "ONEEFFECT_EVIDENCE": "true", "ONEEFFECT_DEMO": "true", "ONEEFFECT_PRIVATE_NETWORK": "true",
+		"ONEEFFECT_NOTIFICATIONS": "true", "ONEEFFECT_DEMO": "true", "ONEEFFECT_PRIVATE_NETWORK": "true",
 	}
 	for _, name := range []string{
 		"AZURE_LOCATION", "CRM_URL", "PRINT_URL", "ONEEFFECT_ALERT_EMAIL", "ONEEFFECT_PAGE_URL", "ONEEFFECT_WEBHOOK_SECRET",

@@ -103,7 +103,6 @@ func (w *world) entities() error {
 		coded = append(coded, topic, topic+"/"+subscription)
 	}
 	slices.Sort(coded)
-	w.probes(inBicep, inConfig)
 	notifications := w.targets[0].processes["orchestrator"].explicit("notify-topic")
 	if inBicep[notifications] == nil {
 		w.problem(busFile, "the orchestrator publishes to %q, which is not created", notifications)
@@ -145,28 +144,6 @@ func (w *world) entities() error {
 		w.same(configFile, ttl+" of "+topic, inConfig[topic][ttl], "the queue", inConfig[facts.Queue][ttl])
 	}
 	return nil
-}
-
-// probes checks the topic and subscription of `taskctl evidence run`. It then removes them from both maps,
-// because no service uses them.
-func (w *world) probes(inBicep, inConfig map[string]entity) {
-	p := w.code.Facts.Probes
-	for name, kind := range map[string]string{p.Topic: "topic", p.Topic + "/" + p.Subscription: "subscription"} {
-		for _, key := range settings[kind] {
-			is, ok := inBicep[name][key]
-			if !ok {
-				w.problem(evidenceFile, "%s does not set %s", name, key)
-			}
-			if key != "defaultMessageTimeToLive" {
-				w.same(evidenceFile, key+" of "+name, is, configFile, inConfig[name][key])
-			}
-		}
-		if lock, err := iso(inBicep[name]["lockDuration"]); kind == "subscription" && (err != nil || lock.String() != p.Lock) {
-			w.same(evidenceFile, "lockDuration of "+name, lock.String(), "internal/taskctl/evidence/probe", p.Lock)
-		}
-		delete(inBicep, name)
-		delete(inConfig, name)
-	}
 }
 
 // entitiesOf returns the entities that a target's services use, and the file that defines them.

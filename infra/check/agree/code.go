@@ -37,7 +37,6 @@ type Facts struct {
 		TTL     int
 		Indexed []string
 	}
-	Probes struct{ Topic, Subscription, Database, Lock string }
 }
 
 // Verdict lists the configuration constraints that a deployment's settings violate, and those that could not be

@@ -13,7 +13,7 @@ func (w *world) containers() error {
 	for _, r := range OfType(w.resources, "containers") {
 		created[childName(r)] = at(r.Body, "properties", "resource")
 	}
-	databases := map[string]bool{w.code.Facts.Probes.Database: true}
+	databases := map[string]bool{}
 	for _, t := range w.targets {
 		for _, name := range Processes {
 			database, _ := w.setting(t.processes[name], "cosmos-database")

@@ -14,7 +14,6 @@
 //	/message              one of their dead letters: its body, claim and actions
 //	/find                 their claims and dead letters by business key or claim id
 //	/workers              the registered workers
-//	/evidence/            evidence reports, if configured
 //	/live                 server-sent events
 //
 // Pages are rendered on the server from the API's responses. The dashboard calls the API in
@@ -64,7 +63,6 @@ var assetFiles embed.FS
 type Options struct {
 	API            http.Handler // the orchestrator's API; nil when "taskctl console" serves the dashboard
 	Queues         Queues       // optional; existing queues and subscriptions
-	Evidence       http.Handler // optional; served under /evidence/
 	SignOut        string       // the sign-out path; empty without browser sign-in
 	MaxSubscribers int          // the limit on browsers that receive live updates
 	Log            *slog.Logger
@@ -182,8 +180,6 @@ func (s *Server) routeOrchestrator(w http.ResponseWriter, r *http.Request) {
 		withForm(w, r, s.controlType)
 	case path == "/live" && get:
 		s.Live.serve(w, r)
-	case strings.HasPrefix(path, "/evidence/") && get && s.opts.Evidence != nil:
-		http.StripPrefix("/evidence", s.opts.Evidence).ServeHTTP(w, r)
 	default:
 		s.opts.API.ServeHTTP(w, r)
 	}
@@ -234,9 +230,8 @@ type layout struct {
 	User         string // empty without authentication
 	CanOperate   bool   // may cancel, replay and resolve
 	CanSubmit    bool   // may start a task
-	Evidence     bool
-	Orchestrator bool // the dashboard has pages for executions
-	HasSources   bool // the dashboard has pages for existing queues
+	Orchestrator bool   // the dashboard has pages for executions
+	HasSources   bool   // the dashboard has pages for existing queues
 	SignOut      string
 	Section      string // the current navigation entry
 	LastEventID  uint64 // the ID of the last live update that the rendered page already reflects
@@ -250,7 +245,7 @@ func (layout) Nonce() string { return rand.Text() }
 
 func (s *Server) layout(r *http.Request, title, section string) layout {
 	caller := api.PrincipalOf(r.Context())
-	f := layout{Title: title, Assets: "/assets/" + s.version, CanOperate: caller.May(api.Operate), Evidence: s.opts.Evidence != nil, Section: section, Now: time.Now().UTC()}
+	f := layout{Title: title, Assets: "/assets/" + s.version, CanOperate: caller.May(api.Operate), Section: section, Now: time.Now().UTC()}
 	if caller.May(api.Read) {
 		f.Alarms = s.currentAlarms(r)
 	}

@@ -300,7 +300,7 @@ func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) {
 				t.Errorf("%s: %d %s", path, w.Code, w.Header().Get("Content-Type"))
 			}
 		}
-		for _, path := range []string{"/assets/", assets, assets + "../page.go", assets + "nothing", "/assets/page.js", "/assets/0123456789abcdef/page.js", "/evidence/", "/executions/82f3/timeline", "/nowhere"} {
+		for _, path := range []string{"/assets/", assets, assets + "../page.go", assets + "nothing", "/assets/page.js", "/assets/0123456789abcdef/page.js", "/executions/82f3/timeline", "/nowhere"} {
 			if w := b.do(http.MethodGet, path, nil); w.Code != http.StatusNotFound {
 				t.Errorf("%s: %d", path, w.Code)
 			}

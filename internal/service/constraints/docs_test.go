@@ -104,7 +104,6 @@ func readEmulatorConfig(t *testing.T, path string) Settings {
 				s.Events = e
 			case "reservations":
 				s.Reservations = e
-			case "evidence": // only "taskctl evidence run" uses this topic, so no constraint applies
 			default:
 				t.Errorf("config.json has an unexpected topic %s", topic.Name)
 			}

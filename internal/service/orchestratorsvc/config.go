@@ -29,7 +29,6 @@ type Config struct {
 	NotifyTopic     string
 	MaxWaiters      int
 	MaxRequestBytes int
-	Evidence        string
 	Slots           int
 	ReconcileRU     int
 	MaxMessage      int
@@ -106,7 +105,6 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	c.Settings.Register(flags)
 	c.Access.Register(flags)
 	flags.StringVar(&c.Listen, "listen", c.Listen, "address of the API and dashboard; any but a loopback address requires -oidc-issuer and -oidc-audience")
-	flags.StringVar(&c.Evidence, "evidence", c.Evidence, "directory of evidence runs to serve under /evidence/")
 	flags.StringVar(&c.NotifyTopic, "notify-topic", c.NotifyTopic, "topic that receives an event for every final state; set it on all replicas (default: no notifications)")
 	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the events subscription (default: detected)")
 	for _, s := range c.limits() {

@@ -130,13 +130,6 @@ func (s *Service) newDashboard() (*dashboard.Server, error) {
 	if s.cfg.Access.Client != "" {
 		options.SignOut = auth.SignOut
 	}
-	if s.cfg.Evidence != "" {
-		evidence, err := openEvidence(s.cfg.Evidence)
-		if err != nil {
-			return nil, err
-		}
-		options.Evidence = evidence
-	}
 	return dashboard.New(options)
 }
 

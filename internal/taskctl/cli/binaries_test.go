@@ -188,9 +188,7 @@ var testedElsewhere = map[string]string{
 	"taskctl smoke":              "smoke_test.go",
 	"taskctl peek":               "../../../test/takeover",
 	"taskctl mark-done":          "../../../test/takeover",
-	"taskctl preflight":          "../../../test/harness/evidence_test.go", // run by taskctl evidence run
-	"taskctl evidence run":       "../../../test/harness/evidence_test.go",
-	"taskctl evidence attempt":   "../../../test/harness/evidence_test.go", // started by taskctl evidence run
+	"taskctl preflight":          "preflight_test.go",
 }
 
 func TestBinaries_EndToEnd(t *testing.T) {
@@ -224,9 +222,6 @@ func (p *binaries) runManual(t *testing.T) {
 	missing := maps.Clone(testedElsewhere)
 	eachCommand(root, func(c *cobra.Command) {
 		name := c.CommandPath()
-		if strings.HasPrefix(name, "taskctl drill ") {
-			return // a drill command is itself a test, so it needs no example
-		}
 		if _, elsewhere := missing[name]; elsewhere {
 			delete(missing, name)
 		} else if !strings.Contains(covered, name+" ") && !strings.Contains(covered, name+"\n") && c.Parent().Name() != "completion" {

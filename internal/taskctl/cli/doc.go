@@ -3,5 +3,4 @@
 // Commands are registered in root.go. They call the orchestrator through package client
 // (api.go), and print and report errors through package command. A command that also works on
 // an existing queue selects its queue in target.go, and acts on it through package standalone.
-// Package drill has the commands that test a deployment.
 package cli

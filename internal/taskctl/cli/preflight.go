@@ -5,14 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"oneeffect/internal/azure/preflight"
-	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/drill"
 
 	"github.com/spf13/cobra"
 )
@@ -20,10 +17,8 @@ import (
 // preflightTimeout limits all probes together.
 const preflightTimeout = 10 * time.Minute
 
-const useDedicatedQueue = "name an empty queue that no application uses, or omit the flag: see taskctl preflight --help"
-
 func (a *app) preflight() *cobra.Command {
-	var queue, dir string
+	var queue string
 	c := &cobra.Command{
 		Use: "preflight", Short: "Test the Service Bus and Cosmos DB behaviour that oneeffect relies on", Args: cobra.NoArgs,
 		Long: `Send every kind of request that oneeffect makes, and test conditional writes, expiry,
@@ -47,51 +42,19 @@ It still fails the command, because the guarantee does not hold there.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), preflightTimeout)
 			defer cancel()
-			verdicts, err := a.runPreflight(ctx, a.Database, preflight.Options{Queue: queue, Standalone: a.Survey(ctx).WorkerOnly})
+			verdicts, err := a.Preflight(ctx, a.Database, preflight.Options{Queue: queue, Standalone: a.Survey(ctx).WorkerOnly})
 			if err != nil {
 				return err
 			}
-			saved, err := drill.SavePreflight(&a.App, dir, verdicts)
-			if err != nil {
-				return err
-			}
-			return a.printPreflight(verdicts, saved)
+			return a.printPreflight(verdicts)
 		},
 	}
 	c.Flags().StringVar(&queue, "queue", "", "existing empty queue for the probes (default: create a temporary one)")
-	c.Flags().StringVar(&dir, "dir", "", "directory in which to save the results as evidence")
 	return c
 }
 
-// runPreflight runs the probes in an existing database.
-func (a *app) runPreflight(ctx context.Context, database string, o preflight.Options) ([]preflight.Verdict, error) {
-	if err := a.CheckEndpoints(); err != nil {
-		return nil, err
-	}
-	reads := func(r registry.Registration) bool { return r.Reads(o.Queue) }
-	if o.Queue != "" && slices.ContainsFunc(a.Survey(ctx).Fleet.Registrations, reads) {
-		return nil, command.Usage(fmt.Errorf("a worker reads queue %s, and the probes would send and receive there", o.Queue), useDedicatedQueue)
-	}
-	store, err := a.StoreOptions()
-	if err != nil {
-		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
-	}
-	store.Database = database
-	broker, err := a.BrokerOptions()
-	if err != nil {
-		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
-	}
-	o.Store, o.Broker, o.TaskQueue = store, broker, a.QueueName()
-	o.EmulatedBroker, o.EmulatedStore = a.OnEmulators()
-	verdicts, err := preflight.Run(ctx, o)
-	if errors.Is(err, preflight.ErrUnusableQueue) {
-		return nil, command.Usage(err, useDedicatedQueue)
-	}
-	return verdicts, command.Usage(err, "correct the addresses and keys of the endpoints")
-}
-
 // printPreflight prints the verdicts, and fails if a probe failed.
-func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
+func (a *app) printPreflight(verdicts []preflight.Verdict) error {
 	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(verdicts))
 	passed, fallbacks, notChecked, gaps := 0, 0, 0, 0
@@ -115,7 +78,7 @@ func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 			failures = append(failures, fmt.Errorf("%s: known gap: %s", v.Probe, v.KnownGap))
 		default:
 			if v.Unavailable == "" {
-				next = "do not deploy to these endpoints or record evidence on them until every probe passes"
+				next = "do not deploy to these endpoints until every probe passes"
 			} else {
 				state, next = "unknown", cmp.Or(next, v.Unavailable+"; then run preflight again")
 			}
@@ -135,10 +98,7 @@ func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 	}
 	if gaps > 0 {
 		line += fmt.Sprintf(", %d with a known gap of Microsoft's emulators", gaps)
-		next = cmp.Or(next, "no other probe failed, so you can develop here, but not record evidence: see docs/reference/microsoft-emulators.md")
-	}
-	if saved != "" {
-		a.Summarize("saved in " + saved)
+		next = cmp.Or(next, "no other probe failed, so you can develop here: see docs/reference/microsoft-emulators.md")
 	}
 	a.Summarize(line)
 	if notChecked == len(verdicts) {

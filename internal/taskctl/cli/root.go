@@ -16,7 +16,6 @@ import (
 	"oneeffect/client"
 	"oneeffect/internal/service/process"
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/drill"
 )
 
 const defaultOrchestratorURL = "http://127.0.0.1:8080"
@@ -100,7 +99,6 @@ see "taskctl help connection" for any other.
 	root.PersistentFlags().VarP(&a.Output, "output", "o", "output format: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 
-	drills := append(drill.Commands(&a.App, a.runPreflight), a.preflight())
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
@@ -108,7 +106,7 @@ see "taskctl help connection" for any other.
 		{"Investigate:", []*cobra.Command{a.find(), a.get(), a.timeline(), a.list(), a.watch(), a.claims(), a.peek(), a.console()}},
 		{"Finish a failed or waiting task:", []*cobra.Command{a.deadLetters(), (&letters{target: target{app: a}}).resolve(), a.signal()}},
 		{"Start and stop work:", []*cobra.Command{a.submit(), a.start(), a.schedules(), a.cancel(), a.markDone(), a.erase(), a.pauseType(), a.resumeType(), a.types(), a.workers()}},
-		{"Set up and check:", append([]*cobra.Command{a.setup(), a.upgrade(), a.doctor(), a.smoke(), a.handlers()}, drills...)},
+		{"Set up and check:", []*cobra.Command{a.setup(), a.upgrade(), a.doctor(), a.smoke(), a.handlers(), a.preflight()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, c := range group.commands {

@@ -7,12 +7,12 @@ import (
 	"strconv"
 
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/evidence/probe"
+	"oneeffect/test/evidence/probe"
 
 	"github.com/spf13/cobra"
 )
 
-// evidenceAttempt returns a hidden command that processes one delivery. "taskctl evidence run" starts it as a
+// evidenceAttempt returns a hidden command that processes one delivery. "local evidence run" starts it as a
 // child process, to test what happens when a consumer crashes.
 func (a *app) evidenceAttempt() *cobra.Command {
 	var target probeTarget

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
+	"os"
 	"testing"
 	"time"
 
+	broker "oneeffect/emulator/servicebus"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/projector"
@@ -25,7 +27,16 @@ type world struct {
 
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	fixture.Run(t, fixture.Options{ServiceBus: fixture.Deployed(t), NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+	file, err := os.Open("../../harness/evidence/servicebus.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	entities, err := broker.ReadConfig(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fixture.Run(t, fixture.Options{ServiceBus: entities, NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
 		o := f.CosmosOptions("probes")
 		o.Database, o.Timeout = Database, 10*time.Second
 		db, err := cosmos.Open(o)

@@ -106,9 +106,9 @@ type Part struct{ Name, What string }
 // risk.
 func (pageView) Parts() []Part {
 	return []Part{
-		{"Event producer", "taskctl, acting as the reservation service; for the webhook, a sender that signs each attempt"},
+		{"Event producer", "the command local, acting as the reservation service; for the webhook, a sender that signs each attempt"},
 		{"Event channel", "a Service Bus topic with a subscription; for the webhook, HTTP on this machine's loopback"},
-		{"Event consumer", "the projector's production receiver, receipt logic and Cosmos DB adapter, running inside taskctl"},
+		{"Event consumer", "the projector's production receiver, receipt logic and Cosmos DB adapter, running inside the command local"},
 		{"Business entity", "the SKU " + SKU + "; for the webhook, the resource " + Resource},
 		{"Stable receipt key", "the event's own key, " + EventKey + "; for the webhook, source, resource and " + RequestID},
 		{"Version", "the entity's version, assigned by the producer"},

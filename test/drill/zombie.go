@@ -80,7 +80,7 @@ func (a *app) runZombies(ctx context.Context, o zombieOptions) error {
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "taskctl-zombie-")
+	dir, err := os.MkdirTemp("", "local-zombie-")
 	if err != nil {
 		return command.FileError(err)
 	}

@@ -1,4 +1,4 @@
-// Package probe runs the six probes of taskctl evidence run. They exercise the projector's production code
+// Package probe runs the six probes of local evidence run. They exercise the projector's production code
 // against Service Bus and Cosmos DB, or the emulators, and record what they observe. Each line below ends with
 // the numbers of its probes:
 //
@@ -27,7 +27,7 @@ import (
 	"oneeffect/internal/core/projector"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 )
 
 // Defaults for the entities and the database that are dedicated to the probes.

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/core/projector"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"

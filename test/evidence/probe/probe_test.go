@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 )
 
 // The test runs the single-process probes twice, to check that one run's data does not affect the next.

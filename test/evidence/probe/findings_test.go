@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 )
 
 // A record's descriptions are derived from the observations, even if those are unexpected.

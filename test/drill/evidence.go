@@ -14,13 +14,13 @@ import (
 	"oneeffect/internal/service/inventory"
 	"oneeffect/internal/service/telemetry"
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/evidence"
-	"oneeffect/internal/taskctl/evidence/probe"
+	"oneeffect/test/evidence"
+	"oneeffect/test/evidence/probe"
 
 	"github.com/spf13/cobra"
 )
 
-// probeTarget names the Service Bus entities and the Cosmos DB database that "taskctl evidence run" tests against.
+// probeTarget names the Service Bus entities and the Cosmos DB database that "local evidence run" tests against.
 type probeTarget struct {
 	topic, subscription, database string
 	lock                          time.Duration
@@ -77,14 +77,14 @@ taskctl setup --cosmos-database NAME lists the missing containers.`,
 	return c
 }
 
-// runProbes runs the probes, then verifies their records as "taskctl evidence verify" would.
+// runProbes runs the probes, then verifies their records as "local evidence verify" would.
 func (a *app) runProbes(ctx context.Context, p *probe.Probes, target probeTarget, dir string) error {
 	run, err := a.newRun(dir, evidence.PurposeProbes, fmt.Sprintf("%s, topic %s, subscription %s", a.BrokerHost(), target.topic, target.subscription), target.database)
 	if err != nil {
 		return command.FileError(err)
 	}
 	if target.preflight {
-		verdicts, err := a.runPreflight(ctx, target.database, preflight.Options{Queue: target.queue})
+		verdicts, err := a.Preflight(ctx, target.database, preflight.Options{Queue: target.queue})
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (a *app) withProbes(ctx context.Context, target probeTarget, use func(*prob
 	if err := a.CheckEndpoints(); err != nil {
 		return err
 	}
-	t, err := telemetry.Start(ctx, telemetry.Options{Service: "taskctl", Instance: a.ID, Getenv: a.Env.Line})
+	t, err := telemetry.Start(ctx, telemetry.Options{Service: "local", Instance: a.ID, Getenv: a.Env.Line})
 	if err != nil {
 		return command.Usage(err, "correct the OTEL_ variables")
 	}
@@ -240,7 +240,7 @@ func (a *app) printRecords(report evidence.Report, page string) error {
 	if page != "" {
 		fmt.Fprintf(a.Stdout, "page     %s\n", page)
 	}
-	fmt.Fprintf(a.Stdout, "head     %s (store it separately from the records, for taskctl evidence verify --head)\n", report.Head)
+	fmt.Fprintf(a.Stdout, "head     %s (store it separately from the records, for local evidence verify --head)\n", report.Head)
 	for _, n := range v.Notices {
 		fmt.Fprintf(a.Stdout, "notice   %s\n", n)
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 
 	"github.com/spf13/cobra"
 )

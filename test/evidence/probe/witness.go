@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 )
 
 // witness is a slog.Handler that learns from the logs what happened to one message: the projector's result, such as

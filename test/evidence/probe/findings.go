@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 
 	"github.com/go-json-experiment/json"
 )

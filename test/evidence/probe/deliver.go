@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 )
 
 // patience is how long to wait for a delivery, in addition to the time that an earlier receiver's lock lasts.

@@ -12,11 +12,10 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/process"
-	"oneeffect/internal/taskctl/cli"
 	"oneeffect/internal/taskctl/command"
-	"oneeffect/internal/taskctl/drill"
-	"oneeffect/internal/taskctl/evidence"
-	"oneeffect/internal/taskctl/evidence/probe"
+	"oneeffect/test/drill"
+	"oneeffect/test/evidence"
+	"oneeffect/test/evidence/probe"
 	"oneeffect/test/fixture"
 
 	"github.com/go-json-experiment/json"
@@ -27,10 +26,10 @@ type result struct {
 	out, errOut string
 }
 
-func taskctl(t *testing.T, env process.Environment, args ...string) result {
+func local(t *testing.T, env process.Environment, args ...string) result {
 	t.Helper()
 	var out, errOut strings.Builder
-	code := cli.Run(t.Context(), args, env, &out, &errOut)
+	code := drill.Run(t.Context(), args, env, &out, &errOut)
 	return result{code, out.String(), errOut.String()}
 }
 
@@ -75,7 +74,7 @@ func TestEvidenceVerify_ExitCodes(t *testing.T) {
 		{[]string{filepath.Join(t.TempDir(), "nothing")}, command.ExitUsage, "no such file"},
 		{nil, command.ExitUsage, "accepts 1 arg"},
 	} {
-		got := taskctl(t, nil, append([]string{"evidence", "verify"}, c.args...)...)
+		got := local(t, nil, append([]string{"evidence", "verify"}, c.args...)...)
 		if got.code != c.code || !strings.Contains(got.out+got.errOut, c.want) || got.code != command.ExitOK && !strings.Contains(got.errOut, "\nnext: ") {
 			t.Errorf("%v: exit %d, want %d and %q\n%s%s", c.args, got.code, c.code, c.want, got.out, got.errOut)
 		}
@@ -89,10 +88,10 @@ func TestEvidenceVerify_ExitCodes(t *testing.T) {
 	if err := os.WriteFile(copied, records, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := taskctl(t, nil, "evidence", "verify", copied, "--head", head); !strings.Contains(got.out, "records  "+copied+"\n") {
+	if got := local(t, nil, "evidence", "verify", copied, "--head", head); !strings.Contains(got.out, "records  "+copied+"\n") {
 		t.Errorf("output for %s:\n%s", copied, got.out)
 	}
-	got := taskctl(t, nil, "evidence", "verify", good, "--output=json")
+	got := local(t, nil, "evidence", "verify", good, "--output=json")
 	var printed struct {
 		Head    string `json:"head"`
 		Passes  bool   `json:"passes"`
@@ -111,14 +110,14 @@ func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counts := evidence.Counts{Effects: 1, Completions: 1}
 		earlier, _ := writeCellRun(t, counts)
-		if got := taskctl(t, nil, "evidence", "verify", earlier); got.code != command.ExitOK || strings.Contains(got.out, "notice") {
+		if got := local(t, nil, "evidence", "verify", earlier); got.code != command.ExitOK || strings.Contains(got.out, "notice") {
 			t.Errorf("before the review date: %+v", got)
 		}
 
 		time.Sleep(time.Until(time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)))
 		later, head := writeCellRun(t, counts)
 		for _, dir := range []string{earlier, later} {
-			got := taskctl(t, nil, "evidence", "verify", dir)
+			got := local(t, nil, "evidence", "verify", dir)
 			if got.code != command.ExitOK || strings.Count(got.out, "\nnotice ") != len(evidence.Sources()) || !strings.HasSuffix(got.out, "1 of 1 cells as expected\n") {
 				t.Errorf("want a notice for each source and the usual last line: %+v", got)
 			}
@@ -142,11 +141,11 @@ func TestEvidenceRun_RejectsUnsafeOrInvalidTarget(t *testing.T) {
 		{"evidence"},
 		{"evidence", "nonsense"},
 	} {
-		if got := taskctl(t, nil, args...); got.code != command.ExitUsage || !strings.Contains(got.errOut, "\nnext: ") {
+		if got := local(t, nil, args...); got.code != command.ExitUsage || !strings.Contains(got.errOut, "\nnext: ") {
 			t.Errorf("%v: exit %d, want %d\n%s", args, got.code, command.ExitUsage, got.errOut)
 		}
 	}
-	if got := taskctl(t, nil, "evidence", "--help"); got.code != command.ExitOK || strings.Contains(got.out, "attempt") {
+	if got := local(t, nil, "evidence", "--help"); got.code != command.ExitOK || strings.Contains(got.out, "attempt") {
 		t.Errorf("the help lists the hidden attempt command:\n%s", got.out)
 	}
 }
@@ -179,7 +178,7 @@ func TestEvidenceRun_UnwritableDirectoryIsUsageError(t *testing.T) {
 func TestEvidenceRun_ReportsFailedSetup(t *testing.T) {
 	f := fixture.New(t, fixture.Options{NoDatabase: true})
 	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus(), "COSMOS_KEY=a2V5"}
-	got := taskctl(t, env, "evidence", "run", "--cosmos-endpoint="+f.ListenHTTP(f.Cosmos), "--dir="+t.TempDir())
+	got := local(t, env, "evidence", "run", "--cosmos-endpoint="+f.ListenHTTP(f.Cosmos), "--dir="+t.TempDir())
 	if got.code != command.ExitFailed || !strings.Contains(got.errOut, "\nnext: ") {
 		t.Errorf("with a wrong key: %+v, want exit 1 and advice", got)
 	}

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/taskctl/evidence"
+	"oneeffect/test/evidence"
 
 	"github.com/go-json-experiment/json"
 )

@@ -1,6 +1,6 @@
 package probe
 
-import "oneeffect/internal/taskctl/evidence"
+import "oneeffect/test/evidence"
 
 // Indexes into evidence.Sources.
 const (
