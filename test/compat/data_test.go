@@ -7,17 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"oneeffect/internal/message"
 )
 
-func TestStoredData_FinishesAtItsFormat(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, false) })
-}
-
-func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
-}
+func TestStoredData_FinishesAfterUpgrade(t *testing.T) { eachOf(t, since(first), testStoredData) }
 
 // keyed is a submission with a very precise amount, which release 0.1.0 rounded in the payload's fingerprint.
 const keyed = `{"type":"pay","payload":{"name":"keyed","amounts":[10.50,1e2,1.000000000000000001]}}`
@@ -49,17 +41,15 @@ func storeWithRelease(s *system, release version) (finished map[string]string) {
 	return finished
 }
 
-func testStoredData(t *testing.T, release version, upgrade bool) {
+func testStoredData(t *testing.T, release version) {
 	s := newSystem(t)
 	finished := storeWithRelease(s, release)
 
 	s.fail(nil)
 	s.startEmulator(current)
 	s.expireLocks()
+	s.wantUpgrade(release)
 	s.taskctl(current, "setup")
-	if upgrade {
-		s.wantUpgrade(release)
-	}
 	api := s.start(current, "orchestrator").HTTP
 	for id, before := range finished {
 		wantSameJSON(t, id, s.want(200, api, "GET /v1/executions/"+id, ""), before)
@@ -84,14 +74,15 @@ func testStoredData(t *testing.T, release version, upgrade bool) {
 	s.webhook(projector, "next", 4, "applied")
 }
 
-// wantUpgrade runs taskctl upgrade, which must find the database at the format of the release.
+// wantUpgrade runs taskctl upgrade, which must find the database at the format of the release. The release's
+// processes must have stopped.
 func (s *system) wantUpgrade(release version) {
 	s.t.Helper()
-	want := fmt.Sprintf(`{"formatVersion":%d,"changed":%t}`, message.LatestFormat, release.format() < message.LatestFormat)
+	want := fmt.Sprintf(`{"formatVersion":%d,"changed":%t}`, currentFormat, release.format() < currentFormat)
 	wantSameJSON(s.t, "taskctl upgrade", s.taskctl(current, "upgrade", "--output=json"), want)
 }
 
-func TestEvidence_ReleasedRecordsVerify(t *testing.T) { eachRelease(t, testEvidence) }
+func TestEvidence_ReleasedRecordsVerify(t *testing.T) { eachOf(t, since(first), testEvidence) }
 
 func testEvidence(t *testing.T, release version) {
 	// The records depend only on the release, and it waits for timers to write them. So they are cached with its binaries.

@@ -41,71 +41,49 @@ func overlay(t *testing.T, replace map[string]string) string {
 	return "-overlay=" + tempFile(t, "overlay.json", string(text))
 }
 
-// Each release has a test that runs the requests in its README and guides, with its handlers.yaml. In release
-// 0.1.0 it also uses the README's own.go. This test runs each release's test against the current binaries.
-func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) { eachRelease(t, testReleasedDocs) }
-
-func testReleasedDocs(t *testing.T, release version) {
-	const file = "cmd/orchestrator/docs_test.go"
-	text := release.read(t, file)
+// The last release has a test that runs the requests in its README and guides, with its handlers.yaml. This test runs
+// it against the current binaries.
+func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) {
+	begin(t, last)
 	const (
-		packages = `"oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector"`
-		link     = `"sh", "-c", "for name in emulator worker projector orchestrator oneeffect; do ln -s \"$CURRENT/bin/$name\" \"$0\"; done"`
+		file     = "cmd/orchestrator/docs_test.go"
+		packages = `"oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector", "oneeffect/cmd/oneeffect", "oneeffect/examples/hello"`
+		link     = `"sh", "-c", "for name in emulator worker projector orchestrator oneeffect; do ln -s \"$CURRENT/bin/$name\" \"$0\"; done; ln -s \"$HELLO\" \"$0\""`
 	)
-	edits := map[string]string{`s.process(os.Args[0],`: `s.process("orchestrator",`}
-	name, env := "TestDocs_CurlExamplesRun", []string{"CURRENT=" + string(current)}
-	switch release {
-	case first:
-		edits[`"go", "build", "-overlay",`] = `"go", "build", "-C", os.Getenv("CURRENT"), "-overlay",`
-		edits[`"../worker/own.go"`] = `os.Getenv("CURRENT") + "/cmd/worker/own.go"`
-		fallthrough
-	case second:
-		name = "TestTheExamplesOfThePagesArePlayed"
-		edits[`"go", "build", "-o", s.bin+"/", `+packages] = link + ", s.bin"
-	case third:
-		edits[`testbin.Build(ctx, s.bin, `+packages+`)`] = `exec.CommandContext(ctx, ` + link + `, s.bin).Run()`
-		edits[`"oneeffect/test/testbin"`] = `"os/exec"`
-	default:
-		built, testbin := packages+`, "oneeffect/cmd/oneeffect"`, `"oneeffect/test/support/testbin"`
-		if release == fourth {
-			built, testbin = packages, `"oneeffect/test/testbin"`
-		}
-		edits[`testbin.Build(t.Context(), bin, `+built+`, "oneeffect/examples/hello")`] = `exec.CommandContext(t.Context(), ` + link + `+"; ln -s \"$HELLO\" \"$0\"", bin).Run()`
-		edits[testbin] = ""
-		env = append(env, "HELLO="+current.build(t, "hello-"+filepath.Base(string(release)), "build", releasedExamples(t, release), "./examples/hello")+"/hello")
+	text := last.read(t, file)
+	edits := map[string]string{
+		`s.process(os.Args[0],`:                             `s.process("orchestrator",`,
+		`testbin.Build(t.Context(), bin, ` + packages + `)`: `exec.CommandContext(t.Context(), ` + link + `, bin).Run()`,
+		`"oneeffect/test/support/testbin"`:                  "",
 	}
 	for old, replacement := range edits {
 		var err error
 		text, err = patch.Apply(text, old, replacement)
 		must(t, err)
 	}
-	testWith(t, release, file, text, name, env...)
+	hello := current.build(t, "hello", "build", releasedExamples(t), "./examples/hello") + "/hello"
+	testWith(t, last, file, text, "TestDocs_CurlExamplesRun", "CURRENT="+string(current), "HELLO="+hello)
 }
 
-func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) { eachRelease(t, testEmulatorGuide) }
-
-func testEmulatorGuide(t *testing.T, release version) {
+func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) {
+	begin(t, last)
 	const file = "emulator/docs_test.go"
 	text, err := patch.Apply(current.read(t, file), `const documentPath = "../docs/reference/emulator.md"`, `var documentPath = os.Getenv("GUIDE")`)
 	must(t, err)
-	guide := "docs/reference/emulator.md"
-	if release.before(fourth) {
-		guide = "docs/emulator.md"
-	}
-	testWith(t, current, file, text, "TestDocument_CurlExamplesRun", "GUIDE="+release.path(guide))
+	testWith(t, current, file, text, "TestDocument_CurlExamplesRun", "GUIDE="+last.path("docs/reference/emulator.md"))
 	for _, example := range []string{"emulator/servicebus/example_test.go", "emulator/cosmos/example_test.go"} {
-		if text := release.read(t, example); changedSince(t, release, example) {
+		if text := last.read(t, example); changed(t, example) {
 			testWith(t, current, example, text, strings.Join(matches(`(?m)^func ((?:Test|Example)\w*)`, text), "|"))
 		}
 	}
 }
 
-// changedSince reports whether the version after a release has changed or removed the code of a Go file. If not, the
-// release's file needs no test of its own: that of the next release covers it, or the tests of the current version.
-func changedSince(t *testing.T, release version, file string) bool {
+// changed reports whether the code of a Go file of the last release was changed or removed since. If not, the
+// release's file needs no test of its own: the tests of the current version cover it.
+func changed(t *testing.T, file string) bool {
 	t.Helper()
-	next, _ := os.ReadFile(release.next().path(file))
-	return !slices.Equal(code(release.read(t, file)), code(string(next)))
+	now, _ := os.ReadFile(current.path(file))
+	return !slices.Equal(code(last.read(t, file)), code(string(now)))
 }
 
 // code returns the tokens of a Go file. It omits comments, unless they may be directives or an example's output.
@@ -122,55 +100,51 @@ func code(source string) (tokens []string) {
 	return tokens
 }
 
-// releasedExamples returns an overlay that puts a release's example programs in place of the current ones.
-func releasedExamples(t *testing.T, release version) string {
+// releasedExamples returns an overlay that puts the last release's example programs in place of the current ones.
+func releasedExamples(t *testing.T) string {
 	t.Helper()
 	replace := map[string]string{}
 	for _, file := range current.glob(t, "examples/*/*.go") {
 		replace[current.path(file)] = ""
 	}
-	for _, file := range release.glob(t, "examples/*/*.go") {
-		replace[current.path(file)] = release.path(file)
+	for _, file := range last.glob(t, "examples/*/*.go") {
+		replace[current.path(file)] = last.path(file)
 	}
 	return overlay(t, replace)
 }
 
 // examples returns the directory of the programs orders and balance, built against v. For the current version, they
-// have the source of the oldest release that has them.
+// have the source of the last release.
 func examples(t *testing.T, v version) string {
 	t.Helper()
 	args := []string{"./examples/orders", "./examples/balance"}
 	if v == current {
-		args = slices.Insert(args, 0, releasedExamples(t, second))
+		args = slices.Insert(args, 0, releasedExamples(t))
 	}
 	return v.build(t, "examples", "build", args...)
 }
 
-// Each release's example programs pass their tests with the current library. That includes the quickstart, which
+// The last release's example programs pass their tests with the current library. That includes the quickstart, which
 // is also the module that "oneeffect init" creates.
 func TestExamples_ReleasedProgramsPassTheirTests(t *testing.T) {
-	eachOf(t, since(second), func(t *testing.T, release version) {
-		var changed []string
-		for _, file := range release.glob(t, "examples/*/*.go") {
-			if _, err := os.Stat(release.path(path.Dir(file) + "/go.mod")); os.IsNotExist(err) && changedSince(t, release, file) {
-				changed = append(changed, "./"+path.Dir(file))
-			}
+	begin(t, last)
+	var packages []string
+	for _, file := range last.glob(t, "examples/*/*.go") {
+		if _, err := os.Stat(last.path(path.Dir(file) + "/go.mod")); os.IsNotExist(err) && changed(t, file) {
+			packages = append(packages, "./"+path.Dir(file))
 		}
-		if len(changed) > 0 {
-			current.run(t, "go", append([]string{"test", "-vet=off", releasedExamples(t, release)}, slices.Compact(changed)...)...)
-		}
-	})
+	}
+	if len(packages) > 0 {
+		current.run(t, "go", append([]string{"test", "-vet=off", releasedExamples(t)}, slices.Compact(packages)...)...)
+	}
 }
 
 func TestExamples_ReleasedRecipesAreValid(t *testing.T) {
-	eachOf(t, since(second), testRecipes)
-}
-
-func testRecipes(t *testing.T, release version) {
-	for _, file := range release.glob(t, "examples/recipes/*.yaml") {
-		cmd := exec.CommandContext(t.Context(), current.bin("taskctl"), "handlers", "validate", release.path(file))
+	begin(t, last)
+	for _, file := range last.glob(t, "examples/recipes/*.yaml") {
+		cmd := exec.CommandContext(t.Context(), current.bin("taskctl"), "handlers", "validate", last.path(file))
 		cmd.Env = os.Environ()
-		for _, name := range matches(`\b([A-Z]+(?:_[A-Z]+)+)\b`, release.read(t, file)) {
+		for _, name := range matches(`\b([A-Z]+(?:_[A-Z]+)+)\b`, last.read(t, file)) {
 			value := "a-value-for-this-test"
 			if strings.HasSuffix(name, "_URL") {
 				value = "https://api.example"

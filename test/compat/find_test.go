@@ -5,11 +5,32 @@ import (
 	"testing"
 )
 
-func TestRollingUpgrade_KeysAreFoundAndKept(t *testing.T) { eachRelease(t, testKeys) }
+// The current version finds an execution by the idempotency key that a release has received, and recognises its repeat.
+func TestKeys_OfTheReleaseAreFound(t *testing.T) { eachOf(t, since(first), testKeys) }
 
 func testKeys(t *testing.T, release version) {
-	s, oldAPI, newAPI := mixedSystem(t, release)
-	s.start(release, "worker")
+	s := newSystem(t)
+	s.startEmulator(current)
+	s.taskctl(release, "setup")
+	orchestrator, worker := s.start(release, "orchestrator"), s.start(release, "worker")
+	const body = `{"type":"pay","payload":{"name":"a"}}`
+	s.want(201, orchestrator.HTTP, "POST /v1/executions", body, "Idempotency-Key", "by-release")
+	s.awaitCalls("pay/a")
+	s.stop(worker)
+	s.stop(orchestrator)
+
+	s.expireLocks()
+	s.wantUpgrade(release)
+	api := s.start(current, "orchestrator").HTTP
+	s.start(current, "worker")
+	s.want(200, api, "POST /v1/executions", body, "Idempotency-Key", "by-release")
+	s.awaitListed(api, "GET /v1/executions?status=COMPLETED&key=by-release", "by-release")
+	s.wantOneEffect("pay/a")
+}
+
+func TestRollingUpgrade_KeysAreFoundAndKept(t *testing.T) {
+	s, oldAPI, newAPI := mixedSystem(t)
+	s.start(last, "worker")
 	for _, test := range []struct{ key, body, first, second string }{
 		{"by-release", `{"type":"pay","payload":{"name":"a"}}`, oldAPI, newAPI},
 		{"by-current", `{"type":"pay","payload":{"name":"b"}}`, newAPI, oldAPI},

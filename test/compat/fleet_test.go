@@ -1,14 +1,16 @@
 package compat
 
 import (
+	"context"
 	"encoding/json"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"oneeffect/client"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 )
 
 // wantWaitingFor checks that "taskctl workers wait" times out while a worker is in the given state.
@@ -22,93 +24,96 @@ func (s *system) wantWaitingFor(worker, state string) {
 	}
 }
 
-// awaitWorkers runs "taskctl workers" of version v until it lists the given number of rows, and returns the list.
-func (s *system) awaitWorkers(v version, rows int) (listed client.Workers) {
+// awaitWorkers runs "taskctl workers" of version v until it lists the given number of rows.
+func (s *system) awaitWorkers(v version, rows int) {
 	s.t.Helper()
 	s.eventually(func() (bool, string) {
+		var listed client.Workers
 		out := s.taskctl(v, "workers", "-o", "json")
-		listed = client.Workers{}
 		return json.Unmarshal([]byte(out), &listed) == nil && len(listed.Workers) == rows, out
 	})
-	return listed
 }
 
-func TestUpgrade_WaitsForTheLiveProcessesOfTheThirdRelease(t *testing.T) {
-	begin(t)
+// formerFormats returns the releases from oldest on whose databases need taskctl upgrade.
+func formerFormats(oldest version) []version {
+	return slices.DeleteFunc(since(oldest), func(v version) bool { return v.format() == currentFormat })
+}
+
+// The current worker and orchestrator exit on the database of an older format, and leave its tasks untouched. They
+// finish those tasks after taskctl upgrade.
+func TestUpgrade_IsRequiredByTheServices(t *testing.T) {
+	eachOf(t, formerFormats(first), testRequiredUpgrade)
+}
+
+func testRequiredUpgrade(t *testing.T, release version) {
 	s := newSystem(t)
 	s.startEmulator(current)
-	s.taskctl(second, "setup")
-	s.start(current, "worker")
-	if w := s.awaitWorkers(current, 1).Workers[0]; w.MaxFormatVersion != message.LatestFormat || !strings.HasPrefix(w.LibraryVersion, "v") {
-		t.Errorf("the current worker registered %+v", w)
-	}
-	worker := s.start(third, "worker")
-	s.awaitWorkers(third, 2)
-	projector := s.start(third, "projector")
-	s.awaitWorkers(current, 3)
+	s.taskctl(release, "setup")
+	orchestrator, worker := s.start(release, "orchestrator"), s.start(release, "worker")
+	s.fail(map[string]int{"pay/steps": 503})
+	s.submit(orchestrator.HTTP, submission("steps", "order"))
+	s.awaitCalls("pay/steps")
+	s.stop(worker)
+	s.submit(orchestrator.HTTP, submission("queued", "print"))
+	s.stop(orchestrator)
+	tries := s.called("pay/steps")
 
-	got := s.tryTaskctl(current, nil, "upgrade")
-	for _, name := range []string{"worker-2", "projector-3", "--to 3", "--force"} {
-		if got.exit != 1 || !strings.Contains(got.stderr, name) {
-			t.Errorf("taskctl upgrade: %+v, want a rejection that names %s", got, name)
+	s.fail(nil)
+	s.expireLocks()
+	for _, service := range []string{"worker", "orchestrator"} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		cmd := exec.CommandContext(ctx, current.bin(service), s.flags(service)...)
+		cmd.Env = s.environment(service)
+		out, err := cmd.CombinedOutput()
+		cancel()
+		if cmd.ProcessState.ExitCode() <= 0 || !strings.Contains(string(out), "taskctl upgrade") {
+			t.Errorf("%s: %v, want it to exit with an error that names taskctl upgrade:\n%s", service, err, out)
 		}
 	}
-	if format := s.awaitWorkers(third, 3).FormatVersion; format != message.Format2 {
-		t.Errorf("a rejected upgrade left format %d", format)
+	s.wantCalls(tries, "pay/steps")
+	s.wantCalls(0, "print/queued")
+	if dead := s.deadLetters("tasks"); len(dead) > 0 {
+		t.Errorf("dead letters by reason: %v, want none", dead)
 	}
-	s.taskctl(current, "upgrade", "--to=3")
-	s.stop(worker)
-	s.stop(projector)
-	// Restart the worker of the current version. A process of the earlier release has erased the format version from
-	// that worker's registration, and only the worker's next write would restore it.
-	s.stop(s.running[1])
+
+	s.wantUpgrade(release)
+	api := s.start(current, "orchestrator").HTTP
 	s.start(current, "worker")
-	s.taskctl(current, "upgrade")
-	if format := s.awaitWorkers(third, 2).FormatVersion; format != message.LatestFormat {
-		t.Errorf("the upgrade left format %d", format)
-	}
+	s.await(api, "COMPLETED", "steps", "queued")
+	s.wantOneEffect("pay/steps")
+	s.wantCalls(1, "reserve/steps", "print/queued")
 }
 
-func TestUpgrade_WaitsForTheLiveProcessesOfTheFourthRelease(t *testing.T) {
-	begin(t)
-	s := newSystem(t)
-	s.startEmulator(current)
-	s.taskctl(fourth, "setup")
-	s.start(current, "worker")
-	worker, projector := s.start(fourth, "worker"), s.start(fourth, "projector")
-	s.awaitWorkers(current, 3)
+// Processes register since release 0.3.0.
+func TestUpgrade_WaitsForTheLiveProcessesOfTheRelease(t *testing.T) {
+	eachOf(t, formerFormats(third), func(t *testing.T, release version) {
+		s := newSystem(t)
+		s.startEmulator(current)
+		s.taskctl(release, "setup")
+		worker := s.start(release, "worker")
+		s.awaitWorkers(release, 1)
+		projector := s.start(release, "projector")
+		s.awaitWorkers(release, 2)
 
-	got := s.tryTaskctl(current, nil, "upgrade")
-	if got.exit != 1 || strings.Contains(got.stderr, "worker-1") || !strings.Contains(got.stderr, "worker-2") || !strings.Contains(got.stderr, "projector-3") {
-		t.Errorf("taskctl upgrade: %+v, want a rejection that names only worker-2 and projector-3", got)
-	}
-	s.stop(worker)
-	s.stop(projector)
-	s.wantUpgrade(fourth)
-	wantSameJSON(t, "the release's taskctl upgrade", s.taskctl(fourth, "upgrade", "--output=json"), `{"formatVersion":7,"changed":false}`)
+		got := s.tryTaskctl(current, nil, "upgrade")
+		if got.exit != 1 || !strings.Contains(got.stderr, "worker-1") || !strings.Contains(got.stderr, "projector-2") {
+			t.Errorf("taskctl upgrade: %+v, want a rejection that names worker-1 and projector-2", got)
+		}
+		s.stop(worker)
+		s.stop(projector)
+		s.wantUpgrade(release)
+	})
 }
 
-func TestWorkersWait_SeesTheCallOfEachRelease(t *testing.T) { eachRelease(t, testWorkersWait) }
-
-func testWorkersWait(t *testing.T, release version) {
-	s, _, api := mixedSystem(t, release)
+func TestWorkersWait_SeesTheCallOfTheRelease(t *testing.T) {
+	s, _, api := mixedSystem(t)
 	s.fail(map[string]int{"pay/first": slow})
-	worker := s.start(release, "worker")
+	worker := s.start(last, "worker")
 	s.awaitCalls("pay/first")
-	if release.before(third) { // such a worker does not register
-		s.wantWaitingFor("worker-3", registry.ActivityLeased)
-	} else {
-		s.wantWaitingFor("worker-3", registry.ActivityRunning)
-	}
+	s.wantWaitingFor("worker-3", registry.ActivityRunning)
 
 	s.fail(nil)
 	s.await(api, "COMPLETED", "first")
 	s.stop(worker)
-	// A worker of release 0.3.0 registers as stopped before it has drained, and never records its exit. So it counts as
-	// draining until expireLocks advances the clock.
-	if release == third {
-		s.wantWaitingFor("worker-3", registry.ActivityDraining)
-		s.expireLocks()
-	}
 	s.taskctl(current, "workers", "wait", "--store-timeout=2s")
 }

@@ -14,17 +14,36 @@ import (
 	"testing"
 )
 
-// wantKept checks that no name was removed since a release. The callback lists the names that a version has.
-func wantKept(t *testing.T, release version, what string, list func(version) []string) {
+// These lists have what was removed or changed on purpose since the last release. The changelog has a step for each. An
+// entry also covers what belongs to it, such as a command's flags or a type's fields.
+var (
+	removedFlags  = []string{}
+	removedRoutes = []string{}
+	removedGoAPI  = []string{}
+)
+
+// wantKept checks that the current version has every name of the last release, except those that were removed on
+// purpose. It also fails if an entry of that list is not needed.
+func wantKept(t *testing.T, before, now, removed []string) {
 	t.Helper()
-	before, now := list(release), list(current)
 	if len(before) == 0 {
-		t.Errorf("%s: found none in the release", what)
+		t.Error("found no name in the release")
 	}
+	unused := slices.Clone(removed)
 	for _, name := range before {
-		if !slices.Contains(now, name) {
-			t.Errorf("%s: %s was removed or changed", what, name)
+		if slices.Contains(now, name) {
+			continue
 		}
+		covers := func(entry string) bool {
+			return strings.HasPrefix(name+" ", entry+" ") || strings.HasPrefix(name, entry+".")
+		}
+		if !slices.ContainsFunc(removed, covers) {
+			t.Errorf("%s was removed or changed", name)
+		}
+		unused = slices.DeleteFunc(unused, covers)
+	}
+	if len(unused) > 0 {
+		t.Errorf("%q are listed as removed, but have not changed since the last release", unused)
 	}
 }
 
@@ -35,109 +54,83 @@ func matches(pattern, text string) (all []string) {
 	return all
 }
 
-func TestFlags_AreKept(t *testing.T) { eachRelease(t, testFlags) }
+func TestFlags_AreKept(t *testing.T) {
+	begin(t, last)
+	wantKept(t, commandsAndFlags(t, last), commandsAndFlags(t, current), removedFlags)
+}
 
-func testFlags(t *testing.T, release version) {
-	commands := []string{"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local evidence"}
-	if release != first {
-		commands = append(commands, "oneeffect dev", "oneeffect init", "oneeffect send")
+// commandsAndFlags lists each command that a version's help shows, alone and followed by each of its flags.
+func commandsAndFlags(t *testing.T, v version) (all []string) {
+	commands := []string{
+		"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local evidence",
+		"oneeffect dev", "oneeffect init", "oneeffect send", "oneeffect upgrade",
 	}
-	connection := current.runOnce(t, current.bin("taskctl"), "help", "connection")
+	connection := v.run(t, v.bin("taskctl"), "help", "connection")
 	for i := 0; i < len(commands); i++ {
-		words := strings.Fields(commands[i] + " -h")
-		helps := map[bool]string{false: release.run(t, release.bin(words[0]), words[1:]...), true: current.runOnce(t, current.bin(words[0]), words[1:]...)}
+		command, words := commands[i], strings.Fields(commands[i]+" -h")
+		help := v.run(t, v.bin(words[0]), words[1:]...)
+		_, list, _ := strings.Cut(help, "Commands:\n")
+		for _, name := range matches(`(?m)^  ([a-z-]+) +[A-Z]`, list) {
+			commands = append(commands, command+" "+name)
+		}
 		if words[0] == "taskctl" {
-			// Check the command's own help, because its parent's help does not list a hidden command.
-			if !strings.Contains(helps[true], "Usage:\n  "+commands[i]) {
-				t.Errorf("%s was removed", commands[i])
-			}
-			helps[true] += connection // every command accepts these flags
+			help += connection // every command accepts these flags
 		}
-		wantKept(t, release, commands[i], func(v version) []string { return matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, helps[v == current]) })
-		subcommands := func(v version) []string {
-			_, list, _ := strings.Cut(helps[v == current], "Commands:\n")
-			return matches(`(?m)^  ([a-z-]+) +[A-Z]`, list)
-		}
-		for j, name := range subcommands(release) {
-			if j == 0 && words[0] != "taskctl" {
-				wantKept(t, release, commands[i], subcommands)
-			}
-			commands = append(commands, commands[i]+" "+name)
+		for _, name := range matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, help) {
+			all = append(all, command+" "+name)
 		}
 	}
+	return append(all, commands...)
 }
 
-func TestMakeTargets_AreKept(t *testing.T) { eachRelease(t, testMakeTargets) }
-
-func testMakeTargets(t *testing.T, release version) {
-	wantKept(t, release, "make targets", func(v version) []string { return matches(`(?m)^([a-z0-9-]+):`, v.read(t, "Makefile")) })
+func TestRoutes_AreKept(t *testing.T) {
+	begin(t, last)
+	wantKept(t, routesAndFields(t, last), routesAndFields(t, current), removedRoutes)
 }
 
-func TestRoutes_AreKept(t *testing.T) { eachRelease(t, testRoutes) }
+// routesAndFields lists the routes of a version's orchestrator, and the fields of their requests and responses.
+func routesAndFields(t *testing.T, v version) (all []string) {
+	var api struct {
+		Paths      map[string]map[string]json.RawMessage
+		Components struct {
+			Schemas map[string]struct{ Properties map[string]json.RawMessage }
+		}
+	}
+	must(t, json.Unmarshal([]byte(v.read(t, "internal/operate/api/openapi.json")), &api))
+	for path, methods := range api.Paths {
+		for method := range methods {
+			all = append(all, method+" "+path)
+		}
+	}
+	for name, schema := range api.Components.Schemas {
+		for field := range schema.Properties {
+			all = append(all, name+"."+field)
+		}
+	}
+	return all
+}
 
-func testRoutes(t *testing.T, release version) {
-	wantKept(t, release, "OpenAPI", func(v version) (all []string) {
-		var api struct {
-			Paths      map[string]map[string]json.RawMessage
-			Components struct {
-				Schemas map[string]struct{ Properties map[string]json.RawMessage }
+func TestGoAPI_IsKept(t *testing.T) {
+	begin(t, last)
+	wantKept(t, goAPI(t, last), goAPI(t, current), removedGoAPI)
+}
+
+// goAPI lists the exported names of a version's importable packages, with their types.
+func goAPI(t *testing.T, v version) (all []string) {
+	listed := v.run(t, "go", "list", "-buildvcs=false", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}}={{.Export}}{{end}}`,
+		".", "./client", "./oneeffecttest", "./outbox", "./sqltx", "./emulator/...", "./measure")
+	for _, line := range matches(`(?m)^(oneeffect\b.*=.+)$`, listed) {
+		path, file, _ := strings.Cut(line, "=")
+		pkg, err := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(file) }).Import(path)
+		must(t, err)
+		for _, name := range pkg.Scope().Names() {
+			if token.IsExported(name) {
+				all = append(all, describe(pkg.Scope().Lookup(name))...)
 			}
 		}
-		pattern := "internal/*/openapi.json"
-		if !v.before(fifth) {
-			pattern = "internal/operate/api/openapi.json"
-		}
-		must(t, json.Unmarshal([]byte(v.read(t, v.glob(t, pattern)[0])), &api))
-		for path, methods := range api.Paths {
-			for method := range methods {
-				all = append(all, method+" "+path)
-			}
-		}
-		for name, schema := range api.Components.Schemas {
-			for field := range schema.Properties {
-				all = append(all, name+"."+field)
-			}
-		}
-		return all
-	})
+	}
+	return all
 }
-
-func TestGoAPI_IsKept(t *testing.T) { eachRelease(t, testGoAPI) }
-
-func testGoAPI(t *testing.T, release version) {
-	wantKept(t, release, "Go API", func(v version) (all []string) {
-		args := []string{"list", "-buildvcs=false", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}}={{.Export}}{{end}}`, "./emulator/...", "./measure", "./internal/message"}
-		if !v.before(second) {
-			args = append(args, ".", "./client", "./oneeffecttest")
-		}
-		if !v.before(third) {
-			args = append(args, "./outbox")
-		}
-		for _, line := range matches(`(?m)^(oneeffect\b.*=.+)$`, v.runOnce(t, "go", args...)) {
-			path, file, _ := strings.Cut(line, "=")
-			pkg, err := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(file) }).Import(path)
-			must(t, err)
-			for _, name := range pkg.Scope().Names() {
-				if token.IsExported(name) && (pkg.Name() != "message" || handlerAPI.MatchString(name)) {
-					all = append(all, describe(pkg.Scope().Lookup(name))...)
-				}
-			}
-		}
-		return all
-	})
-}
-
-// A user keeps the release's own.go, with its imports and its signature. "go list -export" compiles without linking.
-func TestOwnGo_OfTheReleaseCompiles(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release version) {
-		const file = "cmd/worker/own.go"
-		current.run(t, "go", "list", "-buildvcs=false", "-export", overlay(t, map[string]string{current.path(file): release.path(file)}), "./cmd/worker")
-	})
-}
-
-// handlerAPI matches the names in internal/message that must stay compatible although the package is internal. Users of
-// release 0.1.0 wrote their Go handlers inside this module, in cmd/worker/own.go, and needed these names.
-var handlerAPI = regexp.MustCompile(`^(Handler|Declaration|Step.*|Call|Effect.*|Outcome|Line|MaxRef|MaxDescription)$`)
 
 // describe lists an object and its exported fields and methods, with their types.
 func describe(object types.Object) []string {

@@ -16,7 +16,7 @@ func TestUpgrade_FindsClaimsAndReceiptsOfTheRelease(t *testing.T) {
 	parallel(t)
 	for name, typeFrom := range map[string]string{"default": "", "none": "none"} {
 		t.Run(name, func(t *testing.T) {
-			begin(t)
+			begin(t, second)
 			testFormerIDs(t, typeFrom)
 		})
 	}
@@ -72,8 +72,9 @@ func testFormerIDs(t *testing.T, typeFrom string) {
 	s.fail(nil)
 	s.startEmulator(current, config)
 	s.expireLocks()
+	s.wantUpgrade(second)
 	consume(current, "-type-from="+typeFrom)
-	s.taskctl(current, "standalone", "replay", "--queue=jobs", "--all", "--reason=repaired")
+	s.taskctl(current, "dead-letters", "replay", "--queue=jobs", "--all", "--reason=repaired")
 	s.awaitEmpty("jobs")
 	finished()
 	unfinished()

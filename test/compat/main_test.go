@@ -14,42 +14,59 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"oneeffect/internal/message"
 	"oneeffect/test/support/released"
 )
 
-var enabled = flag.Bool("compat", false, "build the releases and test against them; needs the current binaries in bin/")
+var (
+	enabled  = flag.Bool("compat", false, "build the releases and test against them; needs the current binaries in bin/")
+	selector = flag.String("releases", "all", "with -compat, the releases to test: last, older or all")
+)
 
-// version is a source tree with its binaries in bin/.
+// version is a source tree with its binaries in bin/. A release that this run does not build is only its commit.
 type version string
 
 var (
-	first, second, third, fourth, fifth, sixth, seventh, current version
-	passed, failed                                               atomic.Int64
+	first, second, third, fourth, fifth, sixth, seventh, last, current version
+
+	selected       []version // the releases that -releases names
+	passed, failed atomic.Int64
 )
 
-// history returns the releases in order, and then the current version.
-func history() []version {
-	return []version{first, second, third, fourth, fifth, sixth, seventh, current}
+// releases has the releases in order. Only the last may run beside the current version.
+var releases = []struct {
+	version *version
+	commit  string
+	format  int // of a database that the release has created
+}{
+	{&first, released.First, 1},
+	{&second, released.Second, 2},
+	{&third, released.Third, 3},
+	{&fourth, released.Fourth, 4},
+	{&fifth, released.Fifth, 5},
+	{&sixth, released.Sixth, 6},
+	{&seventh, released.Seventh, 7},
+	{&last, released.Eighth, 7},
 }
+
+// currentFormat is the only database format that the current version runs on.
+const currentFormat = 7
 
 // since returns the releases from oldest on.
-func since(oldest version) []version {
-	all := history()
-	return all[slices.Index(all, oldest) : len(all)-1]
+func since(oldest version) (all []version) {
+	for _, r := range releases {
+		if *r.version == oldest || len(all) > 0 {
+			all = append(all, *r.version)
+		}
+	}
+	return all
 }
 
-func (v version) before(other version) bool {
-	return slices.Index(history(), v) < slices.Index(history(), other)
-}
-
-// next returns the version that follows a release.
-func (v version) next() version { return history()[slices.Index(history(), v)+1] }
+func (v version) before(other version) bool { return !slices.Contains(since(other), v) }
 
 // format returns the format version of a database that the release has created.
-func (v version) format() int {
-	return map[version]int{first: message.Format1, second: message.Format2, third: message.Format3, fourth: message.Format4, fifth: message.Format5, sixth: message.Format6, seventh: message.Format7}[v]
-}
+func (v version) format() int { return releases[slices.Index(since(first), v)].format }
+
+func (v version) name() string { return filepath.Base(string(v)) }
 
 func (v version) path(name string) string { return filepath.Join(string(v), name) }
 func (v version) bin(name string) string  { return v.path("bin/" + name) }
@@ -83,32 +100,17 @@ func (v version) run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// outputs maps a source tree and a command line to the function that returns the command's output.
-var outputs sync.Map
-
-// runOnce is run for a command whose output does not change. Tests that repeat the command share one execution.
-func (v version) runOnce(t *testing.T, name string, args ...string) string {
-	t.Helper()
-	return once(fmt.Sprintf("%s %s %q", v, name, args), func() string { return v.run(t, name, args...) })
-}
-
-func once(key string, f func() string) string {
-	var output string
-	var done sync.Once
-	shared, _ := outputs.LoadOrStore(key, func() string {
-		done.Do(func() { output = f() })
-		return output
-	})
-	return shared.(func() string)()
-}
+// builds maps a directory of binaries to the sync.Once that builds them.
+var builds sync.Map
 
 // build runs a go command that links binaries, once for each name, and returns their directory. They stay in the
 // source tree, where go links them again only after a change. So a release's binaries are linked only on the first run.
 func (v version) build(t *testing.T, name, command string, args ...string) string {
 	t.Helper()
 	dir := v.bin("compat/" + name)
-	once(dir, func() string {
-		return v.run(t, "go", slices.Concat(strings.Fields(command), []string{"-buildvcs=false", "-o", dir + "/"}, args)...)
+	once, _ := builds.LoadOrStore(dir, new(sync.Once))
+	once.(*sync.Once).Do(func() {
+		v.run(t, "go", slices.Concat(strings.Fields(command), []string{"-buildvcs=false", "-o", dir + "/"}, args)...)
 	})
 	return dir
 }
@@ -125,31 +127,38 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// locate builds the selected releases. It always builds the last, whose examples stand for a user's programs.
 func locate() error {
-	for commit, v := range map[string]*version{released.First: &first, released.Second: &second, released.Third: &third, released.Fourth: &fourth, released.Fifth: &fifth, released.Sixth: &sixth, released.Seventh: &seventh} {
-		dir, err := released.Build(context.Background(), commit)
+	if !slices.Contains([]string{"last", "older", "all"}, *selector) {
+		return fmt.Errorf("the releases to test are %q: want last, older or all", *selector)
+	}
+	for _, r := range releases {
+		*r.version = version(r.commit)
+		isLast := r.version == &last
+		if !isLast && *selector == "last" {
+			continue
+		}
+		dir, err := released.Build(context.Background(), r.commit)
 		if err != nil {
 			return err
 		}
-		*v = version(dir)
+		*r.version = version(dir)
+		if !isLast || *selector != "older" {
+			selected = append(selected, *r.version)
+		}
 	}
 	root, err := filepath.Abs("../..")
 	current = version(root)
 	return err
 }
 
-// eachRelease runs test as one subtest per release.
-func eachRelease(t *testing.T, test func(t *testing.T, release version)) {
-	t.Helper()
-	eachOf(t, since(first), test)
-}
-
+// eachOf runs a test of stored data as one subtest for each of the releases that is selected.
 func eachOf(t *testing.T, releases []version, test func(t *testing.T, release version)) {
 	t.Helper()
 	parallel(t)
 	for _, release := range releases {
-		t.Run(filepath.Base(string(release)), func(t *testing.T) {
-			begin(t)
+		t.Run(release.name(), func(t *testing.T) {
+			begin(t, release)
 			test(t, release)
 		})
 	}
@@ -163,10 +172,14 @@ func parallel(t *testing.T) {
 	t.Parallel()
 }
 
-// begin marks the test as parallel, and counts its result for the summary line.
-func begin(t *testing.T) {
+// begin skips a test unless its release is selected. It marks the test as parallel, and counts its result for the
+// summary line.
+func begin(t *testing.T, release version) {
 	t.Helper()
 	parallel(t)
+	if !slices.Contains(selected, release) {
+		t.Skip("-releases leaves out " + release.name())
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			failed.Add(1)

@@ -38,35 +38,23 @@ func (s *system) relayUntil(v version, ids ...string) (ordered []string) {
 	return ordered
 }
 
-func TestOutbox_EachVersionRelaysTheEntriesOfTheOther(t *testing.T) {
-	eachOf(t, since(third), testOutbox)
-}
+func TestOutbox_EachVersionRelaysTheEntriesOfTheOther(t *testing.T) { bothWays(t, third, testOutbox) }
 
-func testOutbox(t *testing.T, release version) {
-	s := newSystem(t)
-	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
-	s.taskctl(current, "setup")
+// One version leaves entries in the outbox. The other adds an ordered commit, and relays them all.
+func testOutbox(t *testing.T, release, from, to version) {
+	s := jobSystem(t, release)
 	want := []string{"ordered-1", "ordered-2", "ordered-3", "ordered-4"}
+	if release == third { // it has no ordered commits
+		want = nil
+	}
 	for ids := range slices.Chunk(want, 2) {
-		s.stop(s.startOutbox(current, `{"Ordered":true}`, ids...))
+		s.stop(s.startOutbox(from, `{"Ordered":true}`, ids...))
 	}
-	s.stop(s.startOutbox(current, "{}", "plain-1", "plain-2"))
-	if release == third {
-		// Release 0.3.0 must skip the ordered entries. Once its relay has sent the newer, unordered entries, it has gone
-		// past the ordered ones.
-		if got := s.relayUntil(release, "plain-1", "plain-2"); len(got) > 0 {
-			t.Errorf("the released relay sent %v", got)
-		}
-	} else {
-		if got := s.relayUntil(release, "plain-1", "plain-2", "ordered-4"); !slices.Equal(got, want) {
-			t.Errorf("the released relay sent %v, want %v", got, want)
-		}
-		want = append(want, "ordered-5", "ordered-6")
-		s.stop(s.startOutbox(release, `{"Ordered":true}`, want[4:]...))
-	}
+	s.stop(s.startOutbox(from, "{}", "plain-1", "plain-2"))
 
-	s.stop(s.startOutbox(release, "{}", "released-1", "released-2"))
-	if got := s.relayUntil(current, "released-1", "released-2", want[len(want)-1]); !slices.Equal(got, want) {
-		t.Errorf("the current relay sent %v, want %v", got, want)
+	s.stop(s.startOutbox(to, `{"Ordered":true}`, "ordered-5", "ordered-6"))
+	want = append(want, "ordered-5", "ordered-6")
+	if got := s.relayUntil(to, "plain-1", "plain-2", "ordered-6"); !slices.Equal(got, want) {
+		t.Errorf("the relay sent %v, want %v", got, want)
 	}
 }

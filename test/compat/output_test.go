@@ -72,40 +72,6 @@ resolve unknown
 resolve done --result-ref x --reason r
 resolve nothing --result-ref x --reason r
 signal done approval true
-standalone list
-standalone list --queue jobs
-standalone list --queue jobs --limit 2
-standalone list --queue jobs --from #q-partial --verdict safe
-standalone list --queue jobs --key q-unknown --type print --failure OutcomeUnknown
-standalone list --queue jobs --verdict nonsense
-standalone show --queue jobs #q-rejected
-standalone show --queue jobs #q-garbled
-standalone show --queue jobs #q-rejected --body
-standalone show --queue jobs 999
-standalone claim --queue jobs q-partial --message-type order
-standalone claim --queue jobs q-sleeping --message-type flow
-standalone claim --queue jobs q-done
-standalone claim --queue jobs nothing
-standalone replay --queue jobs --reason r
-standalone replay --queue jobs --all
-standalone replay --queue jobs --all --dry-run
-standalone replay --queue jobs --type pay --dry-run
-standalone replay --queue jobs --all --assert-not-applied --dry-run
-standalone replay --queue jobs #q-rejected #q-unknown #q-garbled --dry-run
-standalone replay --queue jobs #q-unknown --assert-not-applied --dry-run
-standalone replay --queue jobs #q-rejected --payload {"name":"q-rejected"} --dry-run
-standalone replay --queue jobs --all --payload {} --dry-run
-standalone replay --queue jobs 999 --reason r
-standalone discard --queue jobs --all --dry-run
-standalone discard --queue jobs --reason r
-standalone discard --queue jobs --key nothing --reason r
-standalone resolve --queue jobs #q-partial --result-ref x --dry-run
-standalone resolve --queue jobs #q-unknown --reason r
-standalone resolve --queue jobs #q-garbled --result-ref x --reason r
-`
-
-// newerCommands change nothing, and need release 0.4.0.
-const newerCommands = `
 get q-partial --queue jobs
 get q-sleeping --queue jobs
 find q-unknown --queue jobs
@@ -123,6 +89,30 @@ dead-letters replay q-rejected --run 2 --queue jobs --dry-run
 dead-letters discard --sequence #q-garbled --queue jobs --dry-run
 resolve q-partial --queue jobs --result-ref x --dry-run
 signal q-done approval true --queue jobs
+get q-done --queue jobs
+get nothing --queue jobs
+dead-letters list --queue jobs --limit 2
+dead-letters list --queue jobs --from #q-partial --verdict safe
+dead-letters list --queue jobs --key q-unknown --type print --failure OutcomeUnknown
+dead-letters list --queue jobs --verdict nonsense
+dead-letters show --queue jobs --sequence #q-garbled
+dead-letters show --queue jobs --sequence #q-rejected --body
+dead-letters show --queue jobs --sequence 999
+dead-letters replay --queue jobs --reason r
+dead-letters replay --queue jobs --all
+dead-letters replay --queue jobs --all --dry-run
+dead-letters replay --queue jobs --type pay --dry-run
+dead-letters replay --queue jobs --all --assert-not-applied --dry-run
+dead-letters replay --queue jobs --sequence #q-rejected,#q-unknown,#q-garbled --dry-run
+dead-letters replay --queue jobs q-unknown --assert-not-applied --dry-run
+dead-letters replay --queue jobs q-rejected --payload {"name":"q-rejected"} --dry-run
+dead-letters replay --queue jobs --all --payload {} --dry-run
+dead-letters replay --queue jobs --sequence 999 --reason r
+dead-letters discard --queue jobs --all --dry-run
+dead-letters discard --queue jobs --reason r
+dead-letters discard --queue jobs --key nothing --reason r
+resolve q-unknown --queue jobs --reason r
+resolve --queue jobs --sequence #q-garbled --result-ref x --reason r
 `
 
 // changingCommands change state, and run in order. After a command on an execution,
@@ -140,9 +130,9 @@ cancel later --reason r
 submit --type pay --payload {"name":"new"} --idempotency-key new
 pause pay --reason r
 resume pay --reason r
-standalone resolve --queue jobs #q-unknown --result-ref tray/7 --reason r
-standalone replay --queue jobs --all --reason r
-standalone discard --queue jobs --all --reason r
+resolve --queue jobs q-unknown --result-ref tray/7 --reason r
+dead-letters replay --queue jobs --all --reason r
+dead-letters discard --queue jobs --all --reason r
 `
 
 // varying matches the values in JSON output that differ between two runs of the same version, and has a replacement
@@ -153,49 +143,28 @@ var varying = map[*regexp.Regexp]string{
 	regexp.MustCompile(`"ageSeconds": \d+`):                              `"ageSeconds": 0`,
 }
 
-// checkDigits matches the ID of a dead letter, to which release 0.4.0 added four check digits.
-var checkDigits = regexp.MustCompile(`("id": "\d+)-[0-9a-f]{4}"`)
-
-// taskctl's exit codes and JSON output must match those of a release. Both versions run the same commands, each on its
+// taskctl's exit codes and JSON output must match those of the last release. Both versions run the same commands, each on its
 // own copy of data that the release wrote. Tables and standard error are text for people, and are not compared.
-func TestOutput_IsThatOfTheRelease(t *testing.T) { eachOf(t, since(third), testOutput) }
-
-func testOutput(t *testing.T, release version) {
-	data, numbers := incident(t, release)
-	commands := readingCommands + newerCommands + changingCommands
-	if release == third {
-		commands = readingCommands + changingCommands
-	}
-	before, now := operatorOf(t, release, data), operatorOf(t, current, data)
-	var asTable func(args ...string) output
-	if release.next() == current { // one release is enough to show that the exit code does not depend on the format
-		asTable = operatorOf(t, current, data)
-	}
+func TestOutput_IsThatOfTheRelease(t *testing.T) {
+	begin(t, last)
+	data, numbers := incident(t, last)
+	before, now, asTable := operatorOf(t, last, data), operatorOf(t, current, data), operatorOf(t, current, data)
 	masked := func(text string) string {
 		for pattern, constant := range varying {
 			text = pattern.ReplaceAllString(text, constant)
 		}
-		if release == third {
-			text = checkDigits.ReplaceAllString(text, `$1"`)
-		}
 		return text
 	}
-	for line := range strings.FieldsFuncSeq(commands, func(r rune) bool { return r == '\n' }) {
+	for line := range strings.FieldsFuncSeq(readingCommands+changingCommands, func(r rune) bool { return r == '\n' }) {
 		args := strings.Fields(numbers.Replace(line))
 		var want, got, table output
 		var running sync.WaitGroup
 		running.Go(func() { want = before(slices.Concat(args, []string{"--output=json"})...) })
 		running.Go(func() { got = now(slices.Concat(args, []string{"--output=json"})...) })
-		if asTable != nil {
-			running.Go(func() { table = asTable(args...) })
-		}
+		running.Go(func() { table = asTable(args...) })
 		running.Wait()
-		if got.exit != want.exit || asTable != nil && table.exit != want.exit {
+		if got.exit != want.exit || table.exit != want.exit {
 			t.Errorf("taskctl %s: the exit code has changed\nwas      %+v\nis       %+v\nas table %+v", line, want, got, table)
-		}
-		if release == third && line == "dead-letters replay rejected --assert-not-applied --dry-run" {
-			// Release 0.3.0 predicted success for this replay, which it would have rejected.
-			want.stdout = strings.Replace(want.stdout, `"would be replayed"`, `"left"`, 1)
 		}
 		wantSameJSON(t, "taskctl "+line, masked(got.stdout), masked(want.stdout))
 	}

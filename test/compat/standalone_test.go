@@ -24,7 +24,7 @@ const queues = `{"UserConfig": {"Logging": {"Type": "Console"}, "Namespaces": [{
 	{"Name": "transactions", "Properties": {"LockDuration": "PT1M"}}
 ]}]}}`
 
-func TestInProgress_ExistingQueuesAndProjections(t *testing.T) { bothWays(t, testStandalone) }
+func TestInProgress_ExistingQueuesAndProjections(t *testing.T) { bothWays(t, second, testStandalone) }
 
 // A YAML worker, a Go worker and a projection are killed with work in every state.
 // The other version takes over, and receives every message again as a duplicate.
@@ -74,6 +74,7 @@ func testStandalone(t *testing.T, release, from, to version) {
 	s.fail(nil)
 	s.startEmulator(to, config)
 	s.expireLocks()
+	s.wantUpgrade(release)
 	finished()
 	consume(to)
 	s.awaitEmpty("jobs", "orders", "transactions")
@@ -81,8 +82,8 @@ func testStandalone(t *testing.T, release, from, to version) {
 	if len(dead) != 2 || dead["DownstreamRejected"] == "" || dead["OutcomeUnknown"] == "" {
 		t.Fatalf("dead letters by reason: %v, want the rejected payment and the interrupted print", dead)
 	}
-	s.taskctl(to, "standalone", "replay", "--queue=jobs", "--all", "--reason=repaired")
-	s.taskctl(to, "standalone", "resolve", "--queue=jobs", dead["OutcomeUnknown"], "--result-ref=tray/7", "--reason=found")
+	s.taskctl(to, "dead-letters", "replay", "--queue=jobs", "--all", "--reason=repaired")
+	s.taskctl(to, "resolve", "--queue=jobs", "--sequence="+dead["OutcomeUnknown"], "--result-ref=tray/7", "--reason=found")
 	unfinished()
 	s.sendJobs("print/in-flight")
 	s.awaitEmpty("jobs", "orders")

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-
-	"oneeffect/measure"
 )
 
 // accounts has an exclusive handler with a label, and one that runs every 20 minutes, from the minute that a test sets.
@@ -29,27 +27,22 @@ const accounts = `
 `
 
 func TestInProgress_StartsSchedulesKeysAndLabels(t *testing.T) {
-	bothWaysSince(t, seventh, testAccounts)
+	bothWays(t, seventh, testAccounts)
 }
 
 // One version leaves started tasks that are finished, queued, holding an exclusive key and waiting for it, and a
 // schedule that has run once. The other version repeats the starts, and takes over two times later. No call is
 // idempotent, so any repeat shows.
 func testAccounts(t *testing.T, release, from, to version) {
-	s := newSystem(t)
+	s := jobSystem(t, release)
 	const period = 20 * time.Minute // the emulator's clock must stay within the two hours for which the SDK signs a token
 	due := time.Now().UTC().Add(period / 2).Truncate(time.Minute)
 	bill := func(n time.Duration) string { return "bill/" + due.Add(n*period).Format(time.RFC3339) }
 	s.handlers = fmt.Sprintf(accounts, due.Minute()%20)
-	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
-	s.taskctl(release, "setup")
-	consume := func(v version) *measure.Server {
-		return s.launch(s.environment("worker"), v.bin("worker"), append(jobFlags, "-probes=", "-handlers="+tempFile(t, "handlers.yaml", s.handlers))...)
-	}
 	waits := func(c storedJob) bool { return c.Waiting.Reason == "exclusive" }
 
 	s.fail(map[string]int{"seats/holder": 500})
-	worker := consume(from)
+	worker := s.startJobs(from)
 	s.eventually(func() (bool, string) {
 		got := s.tryTaskctl(from, nil, "schedules", "--queue=jobs", "--output=json")
 		return strings.Contains(got.stdout, `"bill"`), got.stdout + got.stderr
@@ -58,7 +51,7 @@ func testAccounts(t *testing.T, release, from, to version) {
 	s.awaitJobs("COMPLETED", "seats/done")
 	s.stop(worker)
 	s.jump(period.String())
-	worker = consume(from)
+	worker = s.startJobs(from)
 	s.awaitJobs("COMPLETED", "bill/bill@"+due.Format(time.RFC3339))
 	s.startSeats(from, "holder", "42", false)
 	s.awaitLetter("holder")
@@ -69,7 +62,8 @@ func testAccounts(t *testing.T, release, from, to version) {
 
 	s.fail(nil)
 	s.jump((2 * period).String())
-	consume(to)
+	s.wantUpgrade(release)
+	s.startJobs(to)
 	for name, account := range map[string]string{"done": "42", "holder": "42", "waiter": "42", "queued": "43"} {
 		s.startSeats(to, name, account, true)
 	}

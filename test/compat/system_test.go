@@ -120,12 +120,17 @@ func (s *system) environment(binary string) []string {
 
 func (s *system) start(v version, service string) *measure.Server {
 	s.t.Helper()
+	return s.launch(s.environment(service), v.bin(service), s.flags(service)...)
+}
+
+func (s *system) flags(service string) []string {
+	s.t.Helper()
 	args := map[string][]string{
 		"worker":       {"-handlers=" + tempFile(s.t, "handlers.yaml", s.handlers)},
 		"orchestrator": {"-listen=127.0.0.1:0", "-follow-period=100ms", "-send-timeout=2s", "-relay-age=3s", "-relay-period=1s"},
 		"projector":    {"-listen=127.0.0.1:0"},
 	}[service]
-	return s.launch(s.environment(service), v.bin(service), append(args, fmt.Sprintf("-id=%s-%d", service, len(s.running)))...)
+	return append(args, fmt.Sprintf("-id=%s-%d", service, len(s.running)))
 }
 
 // output is the result of a taskctl command.

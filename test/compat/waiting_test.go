@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,28 +9,19 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// bothWays runs a test as an upgrade from each release since 0.2.0, and as a rollback to each. Both matter for a
+// bothWays runs a test as an upgrade from each release since oldest, and as a rollback to the last. Both matter for a
 // rolling upgrade, in which work passes between the versions in both directions.
-func bothWays(t *testing.T, test func(t *testing.T, release, from, to version)) {
+func bothWays(t *testing.T, oldest version, test func(t *testing.T, release, from, to version)) {
 	t.Helper()
-	bothWaysSince(t, second, test)
-}
-
-func bothWaysSince(t *testing.T, oldest version, test func(t *testing.T, release, from, to version)) {
-	t.Helper()
-	parallel(t)
-	for _, release := range since(oldest) {
-		name := filepath.Base(string(release))
-		t.Run("upgrade from "+name, func(t *testing.T) { begin(t); test(t, release, release, current) })
-		t.Run("rollback to "+name, func(t *testing.T) { begin(t); test(t, release, current, release) })
-	}
+	eachOf(t, since(oldest), func(t *testing.T, release version) { test(t, release, release, current) })
+	t.Run("rollback", func(t *testing.T) { begin(t, last); test(t, last, current, last) })
 }
 
 func scheduled(id string, at time.Time) string {
 	return fmt.Sprintf(`{"executionId":%q,"type":"pay","payload":{"name":%[1]q},"runAt":%q}`, id, at.Format(time.RFC3339Nano))
 }
 
-func TestInProgress_PollsSchedulesAndPauses(t *testing.T) { bothWays(t, testWaiting) }
+func TestInProgress_PollsSchedulesAndPauses(t *testing.T) { bothWays(t, second, testWaiting) }
 
 func testWaiting(t *testing.T, release, from, to version) {
 	s := newSystem(t)
@@ -61,6 +51,7 @@ func testWaiting(t *testing.T, release, from, to version) {
 
 	s.fail(nil)
 	s.startEmulator(to)
+	s.wantUpgrade(release)
 	api = s.start(to, "orchestrator").HTTP
 	s.submit(api, submission("paused-later", "print"))
 	s.start(to, "worker")

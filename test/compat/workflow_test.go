@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"oneeffect/internal/message"
 	"oneeffect/measure"
 )
 
@@ -115,30 +113,18 @@ func (s *system) duringRule(fields string, f func()) {
 type fleet struct{ orchestrator, worker version }
 
 func TestInProgress_WorkflowsAndSignals(t *testing.T) {
-	parallel(t)
-	for _, release := range since(third) {
-		for name, test := range map[string]struct {
-			from, to fleet
-			upgrade  bool
-		}{
-			"at its format":      {from: fleet{release, release}, to: fleet{current, current}},
-			"after upgrade":      {from: fleet{release, release}, to: fleet{current, current}, upgrade: true},
-			"rollback":           {from: fleet{current, current}, to: fleet{release, release}},
-			"workers first":      {from: fleet{release, current}, to: fleet{current, release}},
-			"orchestrator first": {from: fleet{current, release}, to: fleet{release, current}},
-		} {
-			if test.upgrade && release.format() == message.LatestFormat {
-				continue // the upgrade changes nothing, so this would repeat "at its format"
-			}
-			t.Run(filepath.Base(string(release))+" "+name, func(t *testing.T) {
-				begin(t)
-				testWorkflows(t, release, test.from, test.to, test.upgrade)
-			})
-		}
+	bothWays(t, third, func(t *testing.T, release, from, to version) {
+		testWorkflows(t, release, fleet{from, from}, fleet{to, to})
+	})
+	for name, from := range map[string]fleet{"workers first": {last, current}, "orchestrator first": {current, last}} {
+		t.Run(name, func(t *testing.T) {
+			begin(t, last)
+			testWorkflows(t, last, from, fleet{from.worker, from.orchestrator})
+		})
 	}
 }
 
-func testWorkflows(t *testing.T, release version, from, to fleet, upgrade bool) {
+func testWorkflows(t *testing.T, release version, from, to fleet) {
 	s := workflowSystem(t, release)
 	orchestrator, worker := s.start(from.orchestrator, "orchestrator"), s.startWorkflows(from.worker, "PATCH=")
 	api := orchestrator.HTTP
@@ -168,9 +154,7 @@ func testWorkflows(t *testing.T, release version, from, to fleet, upgrade bool) 
 	}
 
 	s.fail(map[string]int{"ship/undoing": 400, "ship/yaml-undoing": 400})
-	if upgrade {
-		s.taskctl(current, "upgrade")
-	}
+	s.wantUpgrade(release)
 	s.expireLocks() // advances the clock, which also ends the sleeps
 	api = s.start(to.orchestrator, "orchestrator").HTTP
 	s.startWorkflows(to.worker, "PATCH=1")
@@ -206,16 +190,13 @@ func testWorkflows(t *testing.T, release version, from, to fleet, upgrade bool) 
 // A released worker must keep its claim during a call that outlasts its lease, even though signals keep
 // rewriting the claim and a current worker tries to take over.
 func TestRollingUpgrade_SignalsDoNotEndAReleasedHoldersLease(t *testing.T) {
-	eachOf(t, since(third), testSignalledLease)
-}
-
-func testSignalledLease(t *testing.T, release version) {
+	begin(t, last)
 	const lease, margin = 6 * time.Second, time.Second
 	timing := []string{"-lease=" + lease.String(), "-challenger-margin=" + margin.String()}
-	s := workflowSystem(t, release)
+	s := workflowSystem(t, last)
 	api := s.start(current, "orchestrator").HTTP
 	// With one slot, the worker that holds the lease is busy, and receives no other message for the same task.
-	s.startWorkflows(release, "PATCH=", append(timing, "-id=holder", "-slots=1")...)
+	s.startWorkflows(last, "PATCH=", append(timing, "-id=holder", "-slots=1")...)
 	s.fail(map[string]int{"pay/long": slow})
 	s.submit(api, order("long", "flow", "wait"))
 	s.awaitCalls("pay/long")

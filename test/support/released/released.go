@@ -1,5 +1,4 @@
-// Package released provides the source and binaries of the releases, for
-// compatibility tests and for benchmarks that compare against them.
+// Package released provides the source and binaries of the releases, for compatibility tests.
 package released
 
 import (
@@ -10,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// The commits of the releases that later versions stay compatible with.
+// The commits of the releases. The data of each must open in the current version.
 const (
 	First   = "c56e1dc"
 	Second  = "c3542ac"

@@ -1,4 +1,4 @@
-// Command children is built against both release 0.5.0 and the current code. Its workflow runs the YAML handler "print"
+// Command children is built against both a release and the current code. Its workflow runs the YAML handler "print"
 // as a child, and then "pay".
 package main
 
