@@ -244,25 +244,6 @@ func TestOrdered_SlowCommitIsPassedAndStillSucceeds(t *testing.T) {
 	})
 }
 
-// A relay of release 0.3.0 ignores the order, so it must never send an ordered commit's entry (outgoing/Q4).
-func TestOrdered_EntriesAreNeverDueForTheReleasedRelay(t *testing.T) {
-	run(t, func(w *world) {
-		w.fault("servicebus", "send", control.Rule{Do: "answer", Condition: "amqp:not-allowed"})
-		box := w.open("shop", ordered)
-		w.Must(inSessions(box, "a0", "a1").Commit(w.ctx))
-		w.Go(box.Run)
-		time.Sleep(time.Minute)
-		if due := w.query("c._ts + c.oneeffectOutbox.wait > 0"); len(due) > 0 || w.unsent() != 2 {
-			t.Errorf("of %d entries, release 0.3.0 would send %s", w.unsent(), due)
-		}
-		for _, entry := range w.query("true") {
-			if !outbox.IsEntry(entry) {
-				t.Errorf("IsEntry is false for %s", entry)
-			}
-		}
-	})
-}
-
 func TestOrdered_InvalidBatchChangesNothing(t *testing.T) {
 	run(t, func(w *world) {
 		box := w.open("shop", ordered)

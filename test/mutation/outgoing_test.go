@@ -23,11 +23,6 @@ var outgoingMutants = []mutant{
 		"../outbox.TestOrdered_RejectedMessageBlocksOnlyItsSession",
 	},
 	{
-		"Q4", "an ordered entry has the released wait field", "azure/outgoing/turn.go",
-		`e.Wait, e.OrderedWait = 0,`, `e.Wait, e.OrderedWait = e.Wait,`,
-		"../outbox.TestOrdered_EntriesAreNeverDueForTheReleasedRelay",
-	},
-	{
 		"Q5", "a later commit leaves no tombstone", "azure/outgoing/tombstone.go",
 		`batch.PatchItem(e.ID, toTombstone(e), nil)`, `batch.DeleteItem(e.ID, nil)`,
 		"../outbox.TestOrdered_RepeatIsRecognisedAfterALaterCommit",

@@ -23,8 +23,6 @@
 //	Q3  The entries of earlier commits are read with a session token from the primary
 //	    replica, so that none is missed. That read is skipped only if all earlier commits are
 //	    known to be sent.
-//	Q4  A relay of release 0.3.0, which ignores the order, never finds the entry of an
-//	    ordered commit due.
 //	Q5  A batch that is repeated after a lost response recognises that it was applied, even
 //	    if a later commit has sent its entries meanwhile.
 package outgoing

@@ -44,8 +44,7 @@ type Pending struct {
 	Keep bool `json:"keep,omitzero"`
 
 	Position Position `json:"position,omitzero"`
-	// OrderedWait is used instead of Wait for the entries of an ordered commit. That hides them from a relay of release
-	// 0.3.0, which selects entries only by Wait and would send them out of order (outgoing/Q4).
+	// OrderedWait is the stored form of Wait for the entries of an ordered commit.
 	OrderedWait int64 `json:"orderedWait,omitzero"`
 	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send this entry and those ordered after it
 }
