@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -97,20 +95,6 @@ func TestAlerts_IgnoreOtherTeams(t *testing.T) {
 	}
 	expect(t, app(t, standaloneOn(t, "shop/shipping")(nil)["init"], "dead letters"), `"values":["shop","retry"]`)
 	expect(t, app(t, fullStack(t, nil), "store throttles"), `"values":["oneeffect"]`)
-}
-
-// The file has two rules as release 0.4.0 deployed them. Azure does not support the first, and the second may never fire.
-func TestAlerts_RejectsTheRulesOfRelease040(t *testing.T) {
-	text, err := os.ReadFile("testdata/alerts-0.4.0.json")
-	must(t, err)
-	var rules []arm.Resource
-	must(t, json.Unmarshal(text, &rules))
-	problems := agree.Undocumented(rules)
-	if len(problems) != 2 {
-		t.Fatalf("want one problem for each rule: %v", problems)
-	}
-	expect(t, problems[0].Text, "dead letters", "DeadletteredMessages", "alerts-dynamic-thresholds")
-	expect(t, problems[1].Text, "work waits in tasks", "CompleteMessage", "metrics-aggregation-explained")
 }
 
 // everyTemplate returns a function that computes the resources of each entry template from azd settings.

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// releasedChart is the commit of 0.6.0. One release of the chart starts from its version.
-const releasedChart = "3946bc4d"
+// releasedChart is the commit of 0.8.0. One release of the chart starts from its version.
+const releasedChart = "ec7679ab"
 
 // The cluster runs overlays/emulator and two releases of the chart: "letters" has YAML handlers that must not be
 // called twice, and "shop" is a Go worker that also serves HTTP.

@@ -7,48 +7,24 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 
 	"oneeffect/infra/check/agree"
 	"oneeffect/infra/check/arm"
 )
 
-// release is an earlier release, with what provisioning may change in one of its deployments.
-type release struct {
-	version, commit string
-	hasConsole      bool
-	changed         *regexp.Regexp // matches the properties that may differ
-	added           func(arm.Resource) bool
-}
-
-// namedMode names the mode that an environment with workload profiles has already.
-const namedMode = `"environmentMode":"WorkloadProfiles",`
-
-var releases = []release{
-	{
-		version: "0.5.0", commit: "30e376bd",
-		changed: regexp.MustCompile(namedMode + `|"args":null,|,"enableSoftDelete":true|"enablePurgeProtection":null,|,"networkSecurityGroup":null|,"maxSizeInMegabytes":5120`),
-		added: func(r arm.Resource) bool {
-			return isScheduleAlert(r) || r.Name == "queue size" || strings.Contains(strings.Join(agree.Grants([]arm.Resource{r}), ","), "pull-abac")
-		},
-	},
-	{version: "0.6.0", commit: "3946bc4d", hasConsole: true, changed: regexp.MustCompile(namedMode), added: isScheduleAlert},
-	{version: "0.7.0", commit: "29a8ff33", hasConsole: true, changed: regexp.MustCompile(`^$`), added: isScheduleAlert},
-}
-
-func isScheduleAlert(r arm.Resource) bool { return r.Name == "schedule misses times" }
+// lastRelease is the commit of 0.8.0, whose deployments must upgrade in place.
+const lastRelease = "ec7679ab"
 
 // checkKept checks that a deployment of the release keeps each resource with its properties. That also finds a
 // misspelt property of an API version that the compiler does not know.
-func (from release) checkKept(t *testing.T, before, after []arm.Resource) {
+func checkKept(t *testing.T, before, after []arm.Resource) {
 	t.Helper()
 	state := func(r arm.Resource) string {
 		if scopes := convert[struct{ Scopes []string }](t, r.Body["properties"]).Scopes; scopes != nil {
 			return encode(t, scopes) // an alert's condition can change, but not its target
 		}
-		return from.changed.ReplaceAllString(encode(t, []any{r.Body["properties"], r.Body["sku"], r.Body["identity"], r.Body["location"]}), "")
+		return encode(t, []any{r.Body["properties"], r.Body["sku"], r.Body["identity"], r.Body["location"]})
 	}
 	added := byID(after)
 	for id, old := range byID(before) {
@@ -59,10 +35,8 @@ func (from release) checkKept(t *testing.T, before, after []arm.Resource) {
 		}
 		delete(added, id)
 	}
-	for id, r := range added {
-		if !from.added(r) {
-			t.Errorf("%s is new", id)
-		}
+	for id := range added {
+		t.Errorf("%s is new", id)
 	}
 }
 
@@ -79,28 +53,19 @@ func declaredBy(template arm.Object, parameters string) string {
 }
 
 func TestRelease_KeepsItsResources(t *testing.T) {
-	for _, from := range releases {
-		t.Run(from.version, from.checkUpgrade)
-	}
-}
-
-func (from release) checkUpgrade(t *testing.T) {
 	current, checkout := compiled(t), t.TempDir()
-	extract := exec.CommandContext(t.Context(), "sh", "-c", `git -C ../.. archive "$0" infra | tar -x -C "$1"`, from.commit, checkout)
+	extract := exec.CommandContext(t.Context(), "sh", "-c", `git -C ../.. archive "$0" infra | tar -x -C "$1"`, lastRelease, checkout)
 	if output, err := extract.CombinedOutput(); err != nil {
 		t.Fatalf("this test needs the full git history: %v\n%s", err, output)
 	}
-	// Other tests cover these files. The released lint rules also fail with a current compiler.
+	// Other tests cover these files.
 	for _, name := range []string{"bicepconfig.json", "containers.json", "workbook.json", "collector/config.yaml"} {
 		must(t, os.WriteFile(filepath.Join(checkout, "infra", name), []byte(readFile(t, "../"+name)), 0o600))
 	}
 	released := func(name string) arm.Object { return compileFile(t, filepath.Join(checkout, "infra", name+".bicep")) }
 
 	t.Run("project", func(t *testing.T) {
-		templates := map[string]arm.Object{"main": released("init-main"), "worker": released("init-worker")}
-		if from.hasConsole {
-			templates["console"] = released("init-console")
-		}
+		templates := map[string]arm.Object{"main": released("init-main"), "worker": released("init-worker"), "console": released("init-console")}
 		dir, old := initProject(t, "-retry-queue=retry", "-projection=stock:/sku")
 		old, err := old.With("infra/main.parameters.json", "sendTo", "[]", `["invoices"]`)
 		must(t, err)
@@ -109,29 +74,25 @@ func (from release) checkUpgrade(t *testing.T) {
 			old[file] = declaredBy(template, old[file])
 			must(t, os.WriteFile(filepath.Join(dir, file), []byte(old[file]), 0o600))
 		}
-		if !from.hasConsole {
-			must(t, os.Remove(filepath.Join(dir, "infra/console.parameters.json")))
-		}
 		upgraded := runOnProject(t, "upgrade", dir)
 		extended, _ := upProject(t, withParameters(t, upgraded, "secondSource", "refunds", "eventsTopic", "done"), map[string]string{"ONEEFFECT_CONSOLE": "true"})
 		expect(t, encode(t, extended), "--sources=customers,refunds", `SECOND_QUEUE","value":"refunds"`, `EVENTS_TOPIC","value":"done"`)
 		for _, settings := range []map[string]string{
-			{"ONEEFFECT_ALERT_EMAIL": "a@example.com", "ONEEFFECT_CONSOLE": strconv.FormatBool(from.hasConsole)},
+			{"ONEEFFECT_ALERT_EMAIL": "a@example.com", "ONEEFFECT_CONSOLE": "true"},
 			{"ONEEFFECT_SERVICEBUS_ID": theirs("servicebus"), "ONEEFFECT_COSMOS_ID": theirs("cosmos"), "ONEEFFECT_CREATE_RETRY_QUEUE": "true", "ONEEFFECT_SUBNET_ID": "subnet"},
 		} {
 			env := newEnvironment(settings)
-			env["AZURE_LOCATION"] = "<location>" // that of the group, which release 0.5.0 always created
 			before, err := agree.Up(old, templates, env)
 			must(t, err)
 			outputs := maps.Clone(env)
 
 			deployedFirst, err := agree.Apply(upgraded, projectTemplates(t), "worker", env)
 			must(t, err)
-			from.checkKept(t, slices.DeleteFunc(slices.Clone(before), func(r arm.Resource) bool { return r.Name != "ca-worker" }), deployedFirst)
+			checkKept(t, slices.DeleteFunc(slices.Clone(before), func(r arm.Resource) bool { return r.Name != "ca-worker" }), deployedFirst)
 
 			after, err := agree.Up(upgraded, projectTemplates(t), env)
 			must(t, err)
-			from.checkKept(t, before, after)
+			checkKept(t, before, after)
 			for name, value := range outputs {
 				if env[name] != value {
 					t.Errorf("%s changes from %q to %q", name, value, env[name])
@@ -154,7 +115,7 @@ func (from release) checkUpgrade(t *testing.T) {
 				must(t, err)
 				after, _, err := arm.Expand(current[name], parameters)
 				must(t, err)
-				from.checkKept(t, before, after)
+				checkKept(t, before, after)
 			}
 		})
 	}

@@ -38,7 +38,7 @@ func TestVault_UsesNoRetiredAPI(t *testing.T) {
 func TestEnvironment_NamesItsMode(t *testing.T) {
 	for template, resources := range everyTemplate(t)(map[string]string{}) {
 		if template != "AKS" {
-			expect(t, encode(t, agree.OfType(resources, "managedEnvironments")), `"apiVersion":"2026-07-01"`, namedMode)
+			expect(t, encode(t, agree.OfType(resources, "managedEnvironments")), `"apiVersion":"2026-07-01"`, `"environmentMode":"WorkloadProfiles",`)
 		}
 	}
 }
