@@ -5,6 +5,9 @@
 // Mutants are build overlays, so the source tree is not modified. They are applied
 // by package patch and survive reformatting and renamed variables.
 //
-//	make variants              runs every mutant
-//	make variants SINCE=main   runs those of changed packages and a rotating sample
+//	make test                    checks that every mutant applies and compiles
+//	make variants                runs every mutant
+//	make variants SINCE=main     runs those of changed packages and a rotating sample
+//	make sim-variants            checks that the simulation catches the mutants of simulated.md
+//	make sim-variants SAMPLE=3   checks three of them, which the commit selects
 package mutation

@@ -39,19 +39,26 @@ func (m mutant) name() string { return m.test[strings.LastIndexByte(m.test, '.')
 
 const root = "../../internal"
 
-// write stores the mutated file and its build overlay in dir.
-func (m mutant) write(dir string) (overlay string, err error) {
-	path, err := filepath.Abs(filepath.Join(root, m.file))
-	if err != nil {
-		return "", err
+// apply returns the absolute path of the mutant's file, and its mutated text.
+func (m mutant) apply() (path, mutated string, err error) {
+	if path, err = filepath.Abs(filepath.Join(root, m.file)); err != nil {
+		return "", "", err
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	mutated, err := patch.Apply(string(text), m.original, m.replacement)
+	if mutated, err = patch.Apply(string(text), m.original, m.replacement); err != nil {
+		return "", "", fmt.Errorf("%s: %w", m.file, err)
+	}
+	return path, mutated, nil
+}
+
+// write stores the mutated file and its build overlay in dir.
+func (m mutant) write(dir string) (overlay string, err error) {
+	path, mutated, err := m.apply()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", m.file, err)
+		return "", err
 	}
 	mutatedPath := filepath.Join(dir, filepath.Base(path))
 	if err := os.WriteFile(mutatedPath, []byte(mutated), 0o600); err != nil {

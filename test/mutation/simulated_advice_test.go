@@ -99,7 +99,7 @@ var furtherEdits = map[string][]mutant{
 // of the overlay file.
 func (m mutant) writeAll(dir string) (overlay string, err error) {
 	merged := map[string]string{}
-	for _, edit := range append([]mutant{m}, furtherEdits[m.description]...) {
+	for _, edit := range m.edits() {
 		if overlay, err = edit.write(dir); err != nil {
 			return "", err
 		}

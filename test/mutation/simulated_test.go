@@ -21,6 +21,7 @@ import (
 var (
 	simulated = flag.Bool("simulated", false, "build every variant that the simulation catches, and play histories until one fails")
 	rewrite   = flag.Bool("rewrite", false, "with -simulated: write what was measured into simulated.md")
+	sampled   = flag.Int("sample", 0, "with -simulated: run only this many mutants, which the commit selects")
 )
 
 // maxHistories is the number of random simulation runs (histories) within which a mutant must be caught.
@@ -152,8 +153,8 @@ var (
 // panicked is reported in place of an invariant when the mutant crashes a process.
 const panicked = "PANIC"
 
-// simulate builds test/sim with the mutant, and runs random simulations until one fails.
-func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
+// simulate builds test/sim with the mutant, and runs random simulations until one fails, or limit have passed.
+func (m mutant) simulate(ctx context.Context, dir string, limit int) (simResult, error) {
 	overlay, err := m.writeAll(dir)
 	if err != nil {
 		return simResult{}, err
@@ -169,7 +170,7 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 	if check, ok := strings.CutPrefix(m.invariants, only); ok {
 		args = append(args, "-check="+check)
 	}
-	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(maxHistories), "-until", "-shorten=0", "-keep="+dir)...)
+	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(limit), "-until", "-shorten=0", "-keep="+dir)...)
 	command.Dir = "../sim"
 	command.Env = append(os.Environ(), "GOMAXPROCS=1")
 	text, err := command.CombinedOutput()
@@ -225,24 +226,31 @@ func TestSimulation_CatchesMutants(t *testing.T) {
 	var mu sync.Mutex
 	caught := 0
 	all, known := simulatedMutants(t), documented(t)
+	limit := maxHistories
+	if *sampled > 0 {
+		if *rewrite {
+			t.Fatal("a sample plays more histories than simulated.md may list: pass either SAMPLE or REWRITE")
+		}
+		all, limit = simulatedSample(all, known, *sampled, commitCount(t)), sampleHistories
+	}
 	start := time.Now()
 	t.Run("all", func(t *testing.T) {
 		for _, m := range all {
 			t.Run(m.invariants+" "+m.description, func(t *testing.T) {
 				t.Parallel()
-				c, err := m.simulate(t.Context(), t.TempDir())
+				c, err := m.simulate(t.Context(), t.TempDir(), limit)
 				if err != nil {
 					t.Fatal(err)
 				}
 				// The simulation must catch a mutant that has no test of its own. Unless -rewrite is set, it must also
 				// catch every mutant that simulated.md lists as caught.
 				if c.histories == 0 && (m.test == "" || known[m.description].histories > 0 && !*rewrite) {
-					t.Fatalf("not caught by %d histories", maxHistories)
+					t.Fatalf("not caught by %d histories", limit)
 				}
 				mu.Lock()
 				defer mu.Unlock()
 				if c.histories == 0 {
-					fmt.Printf("%d histories do not show: %s: its own test does: %s\n", maxHistories, m.description, m.test)
+					fmt.Printf("%d histories do not show: %s: its own test does: %s\n", limit, m.description, m.test)
 				} else {
 					fmt.Printf("history %d breaks %s: %s\n", c.histories, c.invariant, m.description)
 					caught++
