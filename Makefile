@@ -60,7 +60,7 @@ lint: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) ## run golangci-lint, which inc
 	cd test/sql && $(LINT) ./...
 	cd examples/clinic && $(LINT) ./...
 
-check: ## run the gate that every commit must pass (STEPS="test lint" selects steps)
+check: ## run the gate that every commit must pass (STEPS="test lint" selects steps; SINCE=main is the base of the change)
 	@.ci/check
 
 install: ## install oneeffect, taskctl and the three services into Go's binary directory
@@ -71,8 +71,8 @@ install: ## install oneeffect, taskctl and the three services into Go's binary d
 check-all: ## run the gate and the slower checks, as before a release
 	@.ci/check all
 
-test-long: ## run the long tests of test/long.txt (KIND=search, process or benchmark)
-	@$(LESS_GC) .ci/long run $(or $(KIND),search process benchmark)
+test-long: ## run the long tests of test/long.txt (KIND=model, advice, search, process or benchmark)
+	@$(LESS_GC) .ci/long run $(or $(KIND),model advice search process benchmark)
 
 test-race: ## run the tests of concurrent code with the race detector (a C compiler; PART=concurrent or rest)
 	@[ -n "$(HAVE_CC)" ] || { \
@@ -153,8 +153,8 @@ variants: ## run the mutation tests (SINCE=main: changed packages and a sample o
 	@cd test/mutation && $(LESS_GC) go test -variants -since=$(SINCE) -parallel=2 -timeout=40m
 	@$(LESS_GC) go test -count=1 ./test/model -run=TestProtocol_MutantsAreCaught -args -deep
 
-sim-variants: ## check that the simulation catches mutants (ONLY=C9; REWRITE=1 records the result)
-	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=3h
+sim-variants: ## check that the simulation catches mutants (ONLY=C9 or SAMPLE=3; REWRITE=1 records the result)
+	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated -sample=$(or $(SAMPLE),0) $(if $(REWRITE),-rewrite) -parallel=2 -timeout=3h
 
 model: ## model-check the claim protocol (FAULTS=2 DELIVERIES=3)
 	@go test -count=1 -timeout=60m ./test/model -args -deep -faults=$(or $(FAULTS),2) -deliveries=$(or $(DELIVERIES),3)

@@ -26,8 +26,8 @@ func TestLongTests_EachRunsInOneStep(t *testing.T) {
 		if len(row) == 0 || strings.HasPrefix(line, "#") {
 			continue
 		}
-		if len(row) < 3 || !slices.Contains([]string{"search", "process", "benchmark"}, row[0]) && row[2] != "TestProtocol_MutantsAreCaught" {
-			t.Errorf("no step runs the row %q: want search, process or benchmark, then a package and a test", row)
+		if len(row) < 3 || !slices.Contains([]string{"model", "advice", "search", "process", "benchmark"}, row[0]) && row[2] != "TestProtocol_MutantsAreCaught" {
+			t.Errorf("no step runs the row %q: want model, advice, search, process or benchmark, then a package and a test", row)
 			continue
 		}
 		pkg, name := path.Clean(row[1]), row[2]

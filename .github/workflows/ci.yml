@@ -22,14 +22,16 @@ jobs:
         steps:
           - format tidy lint infra
           - test race
-          - demo compat simulation browser
+          - demo compat model advice simulation browser
     env:
       STEPS: ${{ matrix.steps }}
+      # A push has no base, and is compared with the last release: the run of the previous push may have failed, or been cancelled.
+      SINCE: ${{ github.event.pull_request.base.sha }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          fetch-depth: 0 # make compat builds the releases
+          fetch-depth: 0 # make compat builds the last release, and the gate compares with the base
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"
