@@ -2,8 +2,7 @@
 #
 # One entry per task type. docs/reference/yaml-handlers.md describes every field, and
 # examples/recipes has entries for real APIs. ${NAME} in any value is an environment
-# variable, which must be set. An entry with only its type and "go: true" enables a
-# handler from cmd/worker/own.go, which is deprecated in favour of the Go library.
+# variable, which must be set.
 
 # A CRM that deduplicates by key. After a timeout, a lost connection or a crash, a
 # worker repeats the call with the same key.

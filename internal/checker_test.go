@@ -275,11 +275,10 @@ func TestCheckCycles_FindsEachImportOfACycle(t *testing.T) {
 }
 
 // checkCommands returns the code in cmd/NAME that belongs in internal/. A command is one
-// file that declares main and only what main itself refers to. The exception is
-// cmd/worker/own.go, where users put their handlers.
+// file that declares main and only what main itself refers to.
 func checkCommands(files []source) (violations []string) {
 	for _, file := range files {
-		if path.Dir(file.pkg()) != "cmd" || file.test() || file.path == "cmd/worker/own.go" {
+		if path.Dir(file.pkg()) != "cmd" || file.test() {
 			continue
 		}
 		if path.Base(file.path) != "main.go" {
@@ -330,9 +329,8 @@ func TestCheckCommands_AllowsOnlyMainAndWhatItUses(t *testing.T) {
 		"cmd/a/main.go":       {Data: []byte("package main; var version string; func main() { run(version) }; func run(string) {}")},
 		"cmd/a/main_test.go":  {Data: []byte("package main; func helper() {}")},
 		"cmd/b/main.go":       {Data: []byte("package main; const limit = 1; type config int; func main() { run() }; func run() { parse() }; func parse() {}")},
-		"cmd/b/own.go":        {Data: []byte("package main")},
+		"cmd/b/more.go":       {Data: []byte("package main")},
 		"cmd/internal/x/x.go": {Data: []byte("package x; type T int")},
-		"cmd/worker/own.go":   {Data: []byte("package main; func handler() {}")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -341,7 +339,7 @@ func TestCheckCommands_AllowsOnlyMainAndWhatItUses(t *testing.T) {
 		"cmd/b/main.go: main does not refer to limit: move it to internal/",
 		"cmd/b/main.go: main does not refer to config: move it to internal/",
 		"cmd/b/main.go: main does not refer to parse: move it to internal/",
-		"cmd/b/own.go: a command has only main.go: move the file to internal/",
+		"cmd/b/more.go: a command has only main.go: move the file to internal/",
 	}
 	if got := checkCommands(files); !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)

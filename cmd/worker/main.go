@@ -22,7 +22,6 @@ func run(ctx context.Context, args []string, env process.Environment, stdout, st
 	if err != nil {
 		return err
 	}
-	cfg.Optional = own(env)
 	deps, err := cfg.Start(ctx, "worker", env, stderr)
 	if err != nil {
 		return err

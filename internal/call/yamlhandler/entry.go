@@ -24,7 +24,6 @@ const (
 // entry is a handler as written in the file. handlers.schema.json has the same fields.
 type entry struct {
 	Type  string      `yaml:"type"`
-	Go    *bool       `yaml:"go"`      // set for a handler that is written in Go
 	Call  callEntry   `yaml:",inline"` // set for a handler that makes one call
 	Steps []stepEntry `yaml:"steps"`   // set for a handler that makes several calls
 	Retry struct {
@@ -74,17 +73,18 @@ type requestEntry struct {
 
 // handler validates one entry. It continues after an error, to find the others.
 func (p *parser) handler(item *yaml.Node) Declared {
+	if value := field(item, "go"); value != nil {
+		p.errorf(value.Line, "the field go is no longer supported: if the entry only names a handler from oneeffect.Handle, delete the entry. "+
+			"Otherwise let the type's tasks and dead letters finish on release 0.8.0, then port the handler to oneeffect.Handle")
+		return Declared{}
+	}
 	var e entry
 	if !p.load(item, "", &e) {
 		return Declared{}
 	}
 	p.earlier, p.messageFields = nil, nil
-	d := Declared{Type: e.Type, Go: e.Go != nil}
+	d := Declared{Type: e.Type}
 	p.checkType(item, d.Type)
-	if d.Go {
-		p.checkGo(item, *e.Go)
-		return d
-	}
 	if merged := e.Steps != nil && !e.Call.Request.URL.present(); merged || field(item, "steps") != nil {
 		d.Requests = p.steps(item, e)
 	} else {
@@ -127,17 +127,6 @@ func (p *parser) checkType(item *yaml.Node, taskType string) {
 		p.errorf(line, "type %s is already declared on line %d", taskType, first)
 	} else {
 		p.types[taskType] = line
-	}
-}
-
-func (p *parser) checkGo(item *yaml.Node, value bool) {
-	if !value {
-		p.errorf(at(item, "go"), "go must be true: omit it for an HTTP handler")
-	}
-	for i := 0; i+1 < len(item.Content); i += 2 {
-		if name := item.Content[i]; name.Value != "type" && name.Value != "go" {
-			p.errorf(name.Line, "%s cannot be combined with go: true: configure it in the Go handler", name.Value)
-		}
 	}
 }
 

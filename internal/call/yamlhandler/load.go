@@ -48,7 +48,6 @@ type Options struct {
 // Loaded is the content of a handlers file.
 type Loaded struct {
 	Handlers []*handler.Handler
-	GoTypes  []string // the task types with "go: true"
 	Warnings []string // each with file and line
 
 	callers []*caller
@@ -89,9 +88,7 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 			r := d.Requests[0]
 			l.Warnings = append(l.Warnings, fmt.Sprintf("%s: line %d: .%s is null, because this worker reads no existing queue: write .payload.%[3]s, or set -format", name, r.line, r.messageFields[0]))
 		}
-		if d.Go {
-			l.GoTypes = append(l.GoTypes, d.Type)
-		} else if err := l.add(d, o); err != nil {
+		if err := l.add(d, o); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -151,7 +148,6 @@ func (l Loaded) Close() {
 // Declared is one entry of handlers.yaml, with defaults applied.
 type Declared struct {
 	Type     string
-	Go       bool      // the handler is written in Go, and the other fields are empty
 	Requests []Request // the handler's one call, or each step followed by its compensation, if any
 	Retry    handler.RetryPolicy
 	Limits   message.Limits

@@ -104,25 +104,14 @@ func TestReadHandlers_ExplicitValuesOverrideDefaults(t *testing.T) {
 	}
 }
 
-// An entry with "go: true" may have only a type. Any other field is an error that names its line (yamlhandler/D5).
-func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) {
-	read := func(file string) ([]Declared, error) { return ReadHandlers(strings.NewReader(file), env()) }
-	declared, err := read("- type: report.write\n  go: true\n")
-	if err != nil || len(declared) != 1 || !declared[0].Go || declared[0].Type != "report.write" {
-		t.Fatalf("%+v, %v", declared, err)
-	}
-	if l, err := Load("f", strings.NewReader("[{type: report.write, go: true}]"), Options{}); err != nil || len(l.Handlers) > 0 || len(l.GoTypes) != 1 {
-		t.Errorf("loaded %+v, %v, want only a Go type", l, err)
-	}
-	for file, want := range map[string]string{
-		"- type: report.write\n  go: false\n":                                         "line 2: go must be true",
-		"- type: a\n  go: true\n  request: { url: \"http://h/\" }\n":                  "line 3: request cannot be combined with go: true",
-		"- type: a\n  go: true\n- type: a\n  go: true\n":                              "line 3: type a is already declared",
-		"- type: a\n  go: soon\n  idempotency: { honoured: true }\n":                  "line 2:",
-		"- type: a\n  go: true\n  steps: [ { name: x } ]\n  retry: { attempts: 3 }\n": "line 4: retry cannot be combined with go: true",
-	} {
-		if _, err := read(file); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s\ngot %v, want %q", file, err, want)
+// An entry with the field go is one error, which names its line (yamlhandler/D5) and the upgrade step.
+func TestLoad_RejectsTheFieldGoWithTheUpgradeStep(t *testing.T) {
+	for _, rest := range []string{"true", "false", "soon", "true\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: true }"} {
+		_, err := Load("f", strings.NewReader("- type: report.write\n  go: "+rest), Options{})
+		for _, want := range []string{"f: line 2: ", "field go", "delete the entry", "dead letters", "0.8.0", "oneeffect.Handle"} {
+			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+				t.Errorf("go: %s\ngot %v, want one error that names %q", rest, err, want)
+			}
 		}
 	}
 }

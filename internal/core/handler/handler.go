@@ -6,6 +6,7 @@ package handler
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -254,16 +255,26 @@ func (h Handler) WithDefaults() *Handler {
 // not, Attempts defaults to 1, so the task fails after its first try.
 func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 	r.Implied = r.Implied || !retries && r.Attempts == 0
-	r.Attempts, r.BackoffMin, r.BackoffMax = message.RetryDefaults(retries, r.Attempts, r.BackoffMin, r.BackoffMax)
+	if !retries {
+		r.Attempts = cmp.Or(r.Attempts, 1)
+		return r
+	}
+	r.BackoffMax = cmp.Or(r.BackoffMax, max(r.BackoffMin, 5*time.Minute))
+	r.Attempts, r.BackoffMin = cmp.Or(r.Attempts, 8), cmp.Or(r.BackoffMin, min(r.BackoffMax, 2*time.Second))
 	return r
 }
 
 // CheckSteps validates a list of named steps: the names must be valid and unique.
 func CheckSteps(steps []Step) error {
-	declared := make([]message.Step, len(steps))
-	for i, s := range steps {
-		declared[i] = message.Step{Name: s.Name, Keyed: s.Idempotent}
+	seen := map[string]bool{}
+	for _, s := range steps {
+		if err := message.CheckStep(s.Name); err != nil {
+			return err
+		}
+		if seen[s.Name] {
+			return fmt.Errorf("step %s is declared twice", s.Name)
+		}
+		seen[s.Name] = true
 	}
-	_, err := message.Stepwise("", declared...)
-	return err
+	return nil
 }

@@ -40,7 +40,9 @@ const (
 	Accepted        // the downstream started an operation, whose result must be polled
 )
 
-func (k Kind) String() string { return message.Effect(k).String() }
+func (k Kind) String() string {
+	return [...]string{"undecided", "applied", "not applied", "unknown", "accepted"}[k]
+}
 
 // Result is what an applied call returned.
 type Result struct {
@@ -113,7 +115,10 @@ func Lacking(step, problem string) Report {
 
 // Text returns the description with its detail, for the claim, the event and the dead letter.
 func (r Report) Text() string {
-	return message.Outcome{Description: r.Description, Detail: r.Detail}.Words()
+	if r.Description == "" || r.Detail == "" {
+		return r.Description + r.Detail
+	}
+	return message.Line(r.Description + ": " + r.Detail)
 }
 
 // Definite reports whether the downstream itself has responded that nothing was applied, and a retry cannot help.
@@ -127,9 +132,6 @@ func (o Outcome) Storable(step Step) Outcome {
 	o.Description, o.Detail, o.Warning = message.Line(o.Description), message.Line(o.Detail), message.Line(o.Warning)
 	if !fits(o.Result.Ref, message.MaxRef) {
 		o.Result.Ref = ""
-	}
-	if !fits(o.Result.Omitted, message.MaxRef) {
-		o.Result.Omitted = ""
 	}
 	switch o.Kind {
 	case Applied, NotApplied:

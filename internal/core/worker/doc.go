@@ -17,7 +17,6 @@
 // runStep runs one step, and needs no list of the handler's steps. That list, a journal.Plan, is
 // compared with the stored list when the claim is acquired, to detect a changed handler. A
 // workflow's Plan has only its pending step, so flow.match detects a changed workflow function.
-// handler.Adapt converts the handlers of cmd/worker/own.go.
 //
 // To wait, the worker schedules a new message. A receiver that cannot schedule one keeps the
 // message locked and calls Handle again. Short waits, for a lease that is about to expire, for

@@ -12,7 +12,6 @@ import (
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/fleet/admission"
-	"oneeffect/internal/message"
 	"oneeffect/internal/service/constraints"
 	"oneeffect/internal/service/process"
 )
@@ -25,9 +24,8 @@ type Config struct {
 
 	HandlersFile string               // path of handlers.yaml; empty: none
 	HandlersYAML []byte               // used instead of reading HandlersFile
-	Handlers     []*handler.Handler   // Go handlers that need no entry in the YAML; New applies their defaults
+	Handlers     []*handler.Handler   // Go handlers; New applies their defaults
 	Middleware   []handler.Middleware // wraps every handler's calls, polls and lookups
-	Optional     []message.Handler    // Go handlers from cmd/worker/own.go; each needs a YAML entry with "go: true"
 
 	Probes      string // address for /livez and /readyz; empty: no port is opened
 	SendTo      string // comma-separated queues and topics; the worker checks that it may send to them

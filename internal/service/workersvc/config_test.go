@@ -278,6 +278,14 @@ func TestHandlers_EntraAuthNeedsAnIdentity(t *testing.T) {
 	wantError(t, err, "AZURE_TOKEN_CREDENTIALS", "t signs in")
 }
 
+func TestHandlers_TypeHasOnlyOne(t *testing.T) {
+	_, _, err := configure(t, func(c *Config) {
+		withHandler(ordinary)(c)
+		withYAML(`[{ type: t, request: { url: "https://crm.example/t" }, idempotency: { honoured: true } }]`)(c)
+	})
+	wantError(t, err, "type t & more than one handler")
+}
+
 func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
 	s, log, err := configure(t, withHandler(handler.Step{Idempotent: true, KeyWindow: time.Hour}))
 	if err != nil {

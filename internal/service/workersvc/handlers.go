@@ -28,16 +28,6 @@ func (c *Config) loadHandlers(loaded yamlhandler.Loaded) (map[string]*handler.Ha
 	for _, h := range c.Handlers {
 		all = append(all, h.WithDefaults())
 	}
-	for _, taskType := range loaded.GoTypes {
-		for _, own := range c.Optional {
-			if d := own.Declaration(); d.Type == taskType {
-				all, errs = append(all, handler.Adapt(own).WithDefaults()), append(errs, d.WithDefaults().Check())
-			}
-		}
-		if n := len(slices.DeleteFunc(slices.Clone(all), func(h *handler.Handler) bool { return h.Type != taskType })); n != 1 {
-			return nil, fmt.Errorf(`%s: %s has "go: true", but %d Go handlers have that type: register one with oneeffect.Handle or in cmd/worker/own.go`, cmp.Or(c.HandlersFile, "handlers"), taskType, n)
-		}
-	}
 	handlers := map[string]*handler.Handler{}
 	for _, h := range append(all, loaded.Handlers...) {
 		if handlers[h.Type] != nil {

@@ -56,7 +56,7 @@ For each schedule, the command prints the next three times in the schedule's zon
 				Types    []string                 `json:"types"`
 				Warnings []string                 `json:"warnings"`
 				Upcoming map[string]cron.Upcoming `json:"upcoming,omitempty"` // by type
-			}{loaded.GoTypes, loaded.Warnings, map[string]cron.Upcoming{}}
+			}{Warnings: loaded.Warnings, Upcoming: map[string]cron.Upcoming{}}
 			var schedules [][]string
 			for _, h := range loaded.Handlers {
 				report.Types = append(report.Types, h.Type)
@@ -125,7 +125,7 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 	if err != nil {
 		return command.Failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
 	}
-	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType && !d.Go })
+	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType })
 	if i < 0 {
 		return command.Usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
 	}
