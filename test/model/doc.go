@@ -82,7 +82,7 @@
 //     Such a replay also waits for calls in flight, except in one mutant.
 //   - A repair or a resubmit is explored separately, with two deliveries and at most two faults.
 //     The model has no false assertions, so package claim tests that an assertion does not allow a repair.
-//   - A signal or cancel request restarts the lease, as in release 0.3.0. That only adds paths,
+//   - A signal or cancel request restarts the lease. That only adds paths,
 //     because the lease can expire again at once. The search for leases checks claim/C23.
 //   - The deadline for waiting out an outage is omitted: it fails a task as exhausted attempts do.
 //
@@ -145,13 +145,13 @@
 // # Leases
 //
 // This search follows a held claim for seven seconds. In each second, the holder may write, a worker may
-// try claim.Acquire, and the orchestrator may run Manager.Signal or Manager.Cancel. Each process is of
-// this release, and reads through claim.NewStored, or of release 0.3.0, which preserves
-// Claim.HolderWrite but neither reads nor sets it. Reads are current, and no write is lost.
+// try claim.Acquire, and the orchestrator may run Manager.Signal or Manager.Cancel. Each process reads through
+// claim.NewStored. Reads are current, and no write is lost. The search starts from a new claim, and from each claim
+// that release 0.3.0 may have stored, whose Claim.HolderWrite is missing or outdated.
 // In every state (claim/C23):
 //
 //   - No process takes a claim over until lease and margin have passed since its holder last wrote.
-//   - After that time, a worker of this release does take it over. Only a write of release 0.3.0 can postpone that.
+//   - After that time, a worker does take it over. Only the last write of such a stored claim can postpone that.
 //
 // # Former ids
 //
@@ -218,8 +218,8 @@
 //   - Either write of an erase may come at any time. It keeps the effect, no call follows it, and no step restores
 //     data (claim/C35).
 //
-// A second pass adds workers of release 0.4.0, which preserve Claim.NextRepair but ignore it. They may run the old
-// payload. The other invariants still hold, except that such a run may read a signal that was meant for the repair.
+// A second pass starts from the claims that release 0.4.0 may have stored: the run that Claim.NextRepair names has started
+// with any payload. The invariants still hold, except that such a run may read a signal that was meant for the repair.
 //
 // A third pass has one run fewer, and adds operator.Operator.Start and claim.Manager.MarkDone in every state. A start may have
 // another payload, or miss the claim, as if it had read long before. Its send or write may fail, and the write may lose

@@ -37,7 +37,7 @@ type leaseState struct {
 	cancel, ended   bool
 
 	renewed   uint8 // when the holder last wrote
-	extended  uint8 // when the lease was last extended: by the holder, or by any write of a 0.3.0 process
+	extended  uint8 // when the lease was last extended: by the holder, or by the last write of a starting state
 	violation violation
 }
 
@@ -49,12 +49,10 @@ type leaseRules struct {
 
 var productLease = leaseRules{stored: claim.NewStored, write: func(*claim.Claim) {}}
 
-// leaseProcess models one process. It also implements claim.Store, on top of its leaseState. If old is set, the process
-// runs release 0.3.0, which preserves Claim.HolderWrite as an unknown field, and neither reads nor sets it.
+// leaseProcess models one process. It also implements claim.Store, on top of its leaseState.
 type leaseProcess struct {
 	leaseState
 	rules leaseRules
-	old   bool
 	claim.Attachments
 }
 
@@ -64,9 +62,6 @@ func (p *leaseProcess) read() claim.Stored {
 		Nonce: strconv.Itoa(int(p.nonce)), LeaseSeconds: 1, CancelRequested: p.cancel,
 	}
 	c.Signals, c.Plan.Idempotent = make([]journal.Signal, p.signals), true
-	if p.old {
-		return claim.Stored{Claim: c, Age: second(p.clock).Sub(second(p.timestamp))}
-	}
 	if p.noteNonce != 0 {
 		c.HolderWrite = claim.HolderWrite{Nonce: strconv.Itoa(int(p.noteNonce)), At: second(p.note)}
 	}
@@ -79,10 +74,6 @@ func (p *leaseProcess) write(c claim.Claim) {
 		p.violation = takenOverEarly
 	}
 	p.ended = c.Status != claim.StatusInProgress
-	if p.old {
-		p.extended = p.clock
-		return
-	}
 	p.noteNonce, p.note = 0, 0
 	if nonce, err := strconv.Atoi(c.HolderWrite.Nonce); err == nil {
 		p.noteNonce, p.note = uint8(nonce), uint8(c.HolderWrite.At.Sub(now)/time.Second)
@@ -103,7 +94,7 @@ func (p *leaseProcess) acquire() {
 	}
 	if next, _, write := claim.Acquire(&s.Claim, s.Age, req, "challenger", leasePolicy); write {
 		p.hold(next)
-	} else if !p.old && p.clock-p.extended > takeoverAge {
+	} else if p.clock-p.extended > takeoverAge {
 		p.violation = leaseExtended
 	}
 }
@@ -126,62 +117,90 @@ func (p *leaseProcess) Replace(_ context.Context, c claim.Claim, _ claim.ETag) (
 	return "", nil
 }
 
-// leaseSuccessors emits every next state: a second passes, or a process of this release or of 0.3.0 takes a step.
+// leaseSuccessors emits every next state: a second passes, or a process takes a step.
 func leaseSuccessors(t *testing.T, s leaseState, r leaseRules, emit func(leaseState, string)) {
 	if next := s; s.clock < leaseHorizon {
 		next.clock++
 		emit(next, "a second passes")
 	}
 	e := claim.Execution{ID: taskID, Fingerprint: fingerprint, Run: 1, NotAfter: later, Now: second(s.clock)}
-	for _, old := range []bool{false, true} {
-		step := func(possible bool, what string, change func(*leaseProcess, *claim.Manager) error) {
-			if !possible {
-				return
-			}
-			p := &leaseProcess{s, r, old, nil}
-			if err := change(p, &claim.Manager{Store: p, Timeout: time.Minute, Policy: leasePolicy}); err != nil {
-				t.Fatal(err)
-			}
-			if old {
-				what += " (release 0.3.0)"
-			}
-			emit(p.leaseState, what)
+	step := func(possible bool, what string, change func(*leaseProcess, *claim.Manager) error) {
+		if !possible {
+			return
 		}
-		step(s.nonce < leaseWrites, "the holder writes", func(p *leaseProcess, _ *claim.Manager) error {
-			p.hold(p.read().Claim)
-			return nil
-		})
-		step(true, "a worker tries to acquire", func(p *leaseProcess, _ *claim.Manager) error {
-			p.acquire()
-			return nil
-		})
-		step(s.signals < leaseSignals, "a signal is stored", func(_ *leaseProcess, m *claim.Manager) error {
-			_, err := m.Signal(t.Context(), e, journal.Signal{ID: "new"})
-			return err
-		})
-		step(true, "an operator cancels", func(_ *leaseProcess, m *claim.Manager) error {
-			_, err := m.Cancel(t.Context(), e)
-			return err
-		})
+		p := &leaseProcess{s, r, nil}
+		if err := change(p, &claim.Manager{Store: p, Timeout: time.Minute, Policy: leasePolicy}); err != nil {
+			t.Fatal(err)
+		}
+		emit(p.leaseState, what)
+	}
+	step(s.nonce < leaseWrites, "the holder writes", func(p *leaseProcess, _ *claim.Manager) error {
+		p.hold(p.read().Claim)
+		return nil
+	})
+	step(true, "a worker tries to acquire", func(p *leaseProcess, _ *claim.Manager) error {
+		p.acquire()
+		return nil
+	})
+	step(s.signals < leaseSignals, "a signal is stored", func(_ *leaseProcess, m *claim.Manager) error {
+		_, err := m.Signal(t.Context(), e, journal.Signal{ID: "new"})
+		return err
+	})
+	step(true, "an operator cancels", func(_ *leaseProcess, m *claim.Manager) error {
+		_, err := m.Cancel(t.Context(), e)
+		return err
+	})
+}
+
+// unnotedLeases emits the claims that release 0.3.0 may have stored, which preserves Claim.HolderWrite but never sets or
+// removes it. The note is missing, obsolete, or later than the holder's last write. The last write may be a signal or
+// cancel request, which has then extended the lease.
+func unnotedLeases(emit func(leaseState, string)) {
+	for written := range uint8(leaseHorizon + 1) {
+		for renewed := range written + 1 {
+			for nonce := uint8(1); nonce <= leaseWrites; nonce++ {
+				start := func(noteNonce, note uint8) {
+					s := leaseState{clock: written, timestamp: written, extended: written, renewed: renewed, nonce: nonce, noteNonce: noteNonce, note: note}
+					for s.signals = range uint8(leaseSignals + 1) {
+						for _, s.cancel = range []bool{false, true} {
+							emit(s, "the stored claim is")
+						}
+					}
+				}
+				start(0, 0)
+				for note := range written + 1 {
+					for obsolete := uint8(1); obsolete < nonce && note <= renewed; obsolete++ {
+						start(obsolete, note)
+					}
+					if note >= renewed {
+						start(nonce, note)
+					}
+				}
+			}
+		}
 	}
 }
 
-// exploreLease searches breadth first from a claim that was just acquired.
+// exploreLease searches breadth first from a claim that was just acquired, and from each of unnotedLeases.
 func exploreLease(t *testing.T, r leaseRules) (f report) {
 	start := time.Now()
 	var known table[leaseState]
 	known.add(leaseState{nonce: 1}, 0)
 	taken := []string{""} // for each known state, the step that led to it
-	for n, level := 0, 1; n < len(known.states) && f.violation == noViolation; n++ {
+	from := func(n int) func(leaseState, string) {
+		return func(next leaseState, what string) {
+			if f.transitions++; f.violation == noViolation && known.add(next, uint32(n)) {
+				f.violation, taken = next.violation, append(taken, what)
+			}
+		}
+	}
+	unnotedLeases(from(0))
+	for n, level := 0, len(known.states); n < len(known.states) && f.violation == noViolation; n++ {
 		if n == level {
 			f.depth, level = f.depth+1, len(known.states)
 		}
 		if s := known.states[n]; !s.ended {
-			leaseSuccessors(t, s, r, func(next leaseState, what string) {
-				if f.transitions++; f.violation == noViolation && known.add(next, uint32(n)) {
-					f.violation, taken = next.violation, append(taken, what)
-				}
-			})
+			leaseSuccessors(t, s, r, from(n))
 		}
 	}
 	var steps []string
@@ -217,7 +236,7 @@ var leaseMutants = []struct {
 			return s
 		}
 	}, leaseExtended},
-	{"a note is valid until a holder removes it, which release 0.3.0 does not", func(r *leaseRules) {
+	{"a note is valid until a holder removes it", func(r *leaseRules) {
 		r.stored = func(c claim.Claim, etag claim.ETag, written, now time.Time) claim.Stored {
 			c.HolderWrite.Nonce = c.Nonce
 			s := claim.NewStored(c, etag, written, now)

@@ -99,12 +99,12 @@ var queueMutants = []struct {
 	variant     queueCase // the search in which the fault shows
 	want        violation
 }{
-	{"a cancel does not wait for the holder", func(r *queueRules) { r.stopped = (*claim.Claim).Stopped }, thisRelease, calledAfterCancel},
+	{"a cancel does not wait for the holder", func(r *queueRules) { r.stopped = (*claim.Claim).Stopped }, noClaim, calledAfterCancel},
 	{"a cancel takes a valid lease", stopping(func(old, next *claim.Claim) {
 		if old.Status == claim.StatusInProgress {
 			next.Status = claim.StatusCancelled
 		}
-	}), thisRelease, calledAfterCancel},
+	}), noClaim, calledAfterCancel},
 	{"a cancel leaves a failed claim as it is", func(r *queueRules) {
 		stopping(func(old, next *claim.Claim) {
 			if old.Status == claim.StatusFailed {
@@ -112,70 +112,70 @@ var queueMutants = []struct {
 			}
 		})(r)
 		r.stopped = func(c *claim.Claim) bool { return c.Status != claim.StatusInProgress }
-	}, thisRelease, calledAfterCancel},
-	{"a cancelled placeholder is still a placeholder", stopping(func(old, next *claim.Claim) { next.Fence = old.Fence }), thisRelease, calledAfterCancel},
+	}, noClaim, calledAfterCancel},
+	{"a cancelled placeholder is still a placeholder", stopping(func(old, next *claim.Claim) { next.Fence = old.Fence }), noClaim, calledAfterCancel},
 	{"a repair reopens a cancelled claim", misreading(func(c *claim.Claim, req *claim.Request) {
 		if c.Status == claim.StatusCancelled && c.Failure != nil && req.Repair != nil {
 			c.Status, c.CancelRequested = claim.StatusFailed, false
 		}
-	}), thisRelease, calledAfterCancel},
+	}), noClaim, calledAfterCancel},
 
 	{"an erased task stays failed", erasing(func(old, next *claim.Claim) {
 		if old.Failure != nil {
 			next.Status = claim.StatusFailed
 		}
-	}), thisRelease, calledAfterCancel},
-	{"an erase drops the effect with the journal", erasing(func(old, next *claim.Claim) { next.Failure = old.Failure }), thisRelease, effectDenied},
-	{"an erase leaves the signals", erasing(func(old, next *claim.Claim) { next.Signals = old.Signals }), thisRelease, erasedDataStored},
+	}), noClaim, calledAfterCancel},
+	{"an erase drops the effect with the journal", erasing(func(old, next *claim.Claim) { next.Failure = old.Failure }), noClaim, effectDenied},
+	{"an erase leaves the signals", erasing(func(old, next *claim.Claim) { next.Signals = old.Signals }), noClaim, erasedDataStored},
 
 	{"a discard stops a failed task", misreading(func(c *claim.Claim, req *claim.Request) {
 		if c.Discarded() {
 			req.Run = c.Run
 		}
-	}), thisRelease, discardDecides},
-	{"a discard removes the record of a repair", discarding(func(c *claim.Claim) { c.NextRepair = nil }), thisRelease, discardDecides},
+	}), noClaim, discardDecides},
+	{"a discard removes the record of a repair", discarding(func(c *claim.Claim) { c.NextRepair = nil }), noClaim, discardDecides},
 	{"a discard hides a wait", discarding(func(c *claim.Claim) {
 		if c.AwaitsSignal() {
 			c.Edit().Wait = nil
 		}
-	}), thisRelease, discardDecides},
+	}), noClaim, discardDecides},
 	{"a discarded task rejects signals", func(r *queueRules) {
 		r.signalled = func(old, _ *claim.Claim) bool { return !old.Discarded() }
-	}, thisRelease, discardDecides},
+	}, noClaim, discardDecides},
 
-	{"workers ignore the record of a repair", misreading(func(c *claim.Claim, _ *claim.Request) { c.NextRepair = nil }), thisRelease, outrankedPayloadCalled},
+	{"workers ignore the record of a repair", misreading(func(c *claim.Claim, _ *claim.Request) { c.NextRepair = nil }), noClaim, outrankedPayloadCalled},
 	{"a resubmit outranks a repair", misreading(func(c *claim.Claim, req *claim.Request) {
 		if req.Resubmitted {
 			c.NextRepair = nil
 		}
-	}), thisRelease, outrankedPayloadCalled},
+	}), noClaim, outrankedPayloadCalled},
 	{"a repair is sent although its record was refused", func(r *queueRules) {
 		r.chooseRepair = func(c *claim.Claim, age time.Duration, run int, body []byte) (claim.Claim, bool, error) {
 			next, write, _ := claim.ChooseRepair(c, age, run, body)
 			return next, write, nil
 		}
-	}, thisRelease, outrankedPayloadCalled},
+	}, noClaim, outrankedPayloadCalled},
 	{"a later repair keeps the first record", func(r *queueRules) {
 		r.chooseRepair = func(c *claim.Claim, age time.Duration, run int, body []byte) (claim.Claim, bool, error) {
 			next, write, err := claim.ChooseRepair(c, age, run, body)
 			return next, write && c.PendingRepair() == nil, err
 		}
-	}, thisRelease, outrankedPayloadCalled},
-	{"a record holds until a worker removes it, which release 0.4.0 does not", misreading(func(c *claim.Claim, _ *claim.Request) {
+	}, noClaim, outrankedPayloadCalled},
+	{"a record holds until a worker removes it", misreading(func(c *claim.Claim, _ *claim.Request) {
 		if c.NextRepair != nil {
 			c.NextRepair = &claim.NextRepair{Run: c.Run + 1, Body: c.NextRepair.Body}
 		}
-	}), besideOld, neverFinishes},
+	}), afterBypass, neverFinishes},
 
 	{"a failed task rejects signals", func(r *queueRules) {
 		r.signalled = func(old, _ *claim.Claim) bool { return old.Status != claim.StatusFailed }
-	}, thisRelease, signalRefused},
+	}, noClaim, signalRefused},
 	{"a signal that follows a repair counts as one for the old payload", func(r *queueRules) {
 		r.signalled = func(old, next *claim.Claim) bool {
 			next.Signals = sentInRun(next, old.Run)
 			return true
 		}
-	}, thisRelease, signalLost},
+	}, noClaim, signalLost},
 	{"a signal for a failed task counts as one for its next payload", func(r *queueRules) {
 		r.signalled = func(old, next *claim.Claim) bool {
 			if old.Status == claim.StatusFailed {
@@ -183,7 +183,7 @@ var queueMutants = []struct {
 			}
 			return true
 		}
-	}, thisRelease, signalMisdirected},
+	}, noClaim, signalMisdirected},
 
 	{"a start creates the claim before it sends", func(r *queueRules) {
 		r.started = func(c *startCall) {

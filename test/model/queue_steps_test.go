@@ -28,6 +28,8 @@ const (
 	repairMessage      = "a repair"
 )
 
+var messageKinds = []string{plainMessage, resubmittedMessage, repairMessage}
+
 // Results of a queueChange.
 const (
 	acquired = "acquired"
@@ -57,37 +59,55 @@ func (m *queueModel) deliver(s queueState) {
 	}
 	for run := 1; run <= last; run++ {
 		for _, p := range payloads {
-			for _, kind := range []string{plainMessage, resubmittedMessage, repairMessage} {
+			for _, kind := range messageKinds {
 				// By definition, the message that creates the claim has the original payload.
 				if created := c != nil && !c.AwaitsMessage(); run == 1 && kind != plainMessage || !created && p != original {
 					continue
 				}
-				m.receive(s, queueMessage{p, run, kind}, false)
-				if m.mixed {
-					m.receive(s, queueMessage{p, run, kind}, true)
-				}
+				m.receive(s, queueMessage{p, run, kind})
 			}
 		}
 	}
 }
 
-// receive lets a worker request the claim. If released is set, the worker runs release 0.4.0.
-func (m *queueModel) receive(s queueState, q queueMessage, released bool) {
-	what := q.String()
-	if released {
-		what += " at release 0.4.0"
-	}
-	m.step(s, what, m.acquire(q, released), func(t *queueState, result string) {
+// receive lets a worker request the claim.
+func (m *queueModel) receive(s queueState, q queueMessage) {
+	m.step(s, q.String(), m.acquire(q), func(t *queueState, result string) {
 		if result != acquired {
 			return
 		}
 		// A message may replace the payload without a record, unless a recorded repair is waiting for its run.
-		// Release 0.4.0 does not know the record.
-		if c := m.claims.get(s.claim); c != nil && q.run > c.Run && (released || !t.recorded && q.kind != plainMessage) {
+		if c := m.claims.get(s.claim); c != nil && q.run > c.Run && !t.recorded && q.kind != plainMessage {
 			t.choose(q.payload)
 		}
 		t.holder, t.expired, t.recorded = q.payload, false, false
 	})
+}
+
+// bypassRepair emits the starting states in which the run of s's pending repair has started with any payload, and the
+// claim still has the repair's record. Release 0.4.0 may have stored such a claim.
+func (m *queueModel) bypassRepair(s queueState) {
+	pending := m.claims.get(s.claim).PendingRepair()
+	if pending == nil {
+		return
+	}
+	for _, p := range payloads {
+		for _, kind := range messageKinds {
+			q := queueMessage{p, pending.Run, kind}
+			m.step(s, "the repair was bypassed when "+q.String(), func(c *claim.Claim, age time.Duration) (claim.Claim, bool, string) {
+				record := c.NextRepair
+				c.NextRepair = nil
+				next, write, result := m.acquire(q)(c, age)
+				next.NextRepair = record
+				return next, write, result
+			}, func(t *queueState, result string) {
+				if result == acquired {
+					t.choose(p)
+					t.holder, t.expired, t.recorded = p, false, false
+				}
+			})
+		}
+	}
 }
 
 // choose notes that another payload, or the same one, is the one to run.
@@ -95,7 +115,7 @@ func (s *queueState) choose(p payload) {
 	s.wanted, s.owed = p, s.owed && p == s.wanted
 }
 
-func (m *queueModel) acquire(q queueMessage, released bool) queueChange {
+func (m *queueModel) acquire(q queueMessage) queueChange {
 	return func(c *claim.Claim, age time.Duration) (claim.Claim, bool, string) {
 		req := claim.Request{
 			Identity: q.payload.identity(),
@@ -106,14 +126,7 @@ func (m *queueModel) acquire(q queueMessage, released bool) queueChange {
 		if q.kind != plainMessage {
 			req.Repair = &claim.Repair{}
 		}
-		var unknown *claim.NextRepair // release 0.4.0 preserves the record as an unknown field
-		if released && c != nil {
-			unknown, c.NextRepair = c.NextRepair, nil
-		}
 		next, state, write := m.rules.acquire(c, age, req, "worker", flowPolicy)
-		if released {
-			next.NextRepair = unknown
-		}
 		if state.Kind == claim.Acquired {
 			return next, write, acquired
 		}
@@ -137,7 +150,7 @@ func (m *queueModel) work(s queueState) {
 	if recorded(c, queueStep.Name) {
 		m.step(dead, "the workflow reaches its wait", held(waitForSignal), func(t *queueState, result string) {
 			m.require(t, result == accepted || !t.owed || c.CancelRequested, signalLost)
-			m.require(t, result != accepted || s.holder == t.signalFor || s.holder == t.signalIn || m.mixed, signalMisdirected)
+			m.require(t, result != accepted || s.holder == t.signalFor || s.holder == t.signalIn || m.bypassed, signalMisdirected)
 		})
 		return
 	}

@@ -46,8 +46,8 @@ func (p payload) identity() claim.Identity {
 type queueCase string
 
 const (
-	thisRelease queueCase = "this release"
-	besideOld   queueCase = "beside 0.4.0"
+	noClaim     queueCase = "from no claim"
+	afterBypass queueCase = "after a bypassed repair"
 	withStarts  queueCase = "with starts" // and with one run fewer
 )
 
@@ -75,10 +75,10 @@ type queueState struct {
 
 // queueModel is one search of what operators can do to a task of an existing queue.
 type queueModel struct {
-	t     *testing.T
-	rules queueRules
-	mixed bool // some workers run release 0.4.0
-	runs  int  // the most runs of the task
+	t        *testing.T
+	rules    queueRules
+	bypassed bool // the search has reached its starting states with a bypassed repair
+	runs     int  // the most runs of the task
 	// only is the violation that the search must find if a rule is deliberately broken. Others are then ignored.
 	only violation
 
@@ -172,12 +172,12 @@ func (m *queueModel) check(s *queueState) {
 	m.require(s, c.Erasure == nil || c.Workflow == nil && c.Signals == nil && c.NextRepair == nil && c.Origin.Key == "", erasedDataStored)
 	if c.Fence == 0 && !c.AwaitsMessage() { // queued
 		first := queueMessage{s.wanted, 1, plainMessage}
-		m.require(s, m.decide(queueInput{first.String(), s.claim, false}, m.acquire(first, false)).result == acquired, neverFinishes)
+		m.require(s, m.decide(queueInput{first.String(), s.claim, false}, m.acquire(first)).result == acquired, neverFinishes)
 	}
 	// The payload that the operator has chosen last can always start the next run.
 	if c.Status == claim.StatusFailed && !c.CancelRequested {
 		next := queueMessage{s.wanted, c.Run + 1, map[bool]string{true: repairMessage, false: plainMessage}[s.recorded]}
-		m.require(s, m.decide(queueInput{next.String(), s.claim, false}, m.acquire(next, false)).result == acquired, neverFinishes)
+		m.require(s, m.decide(queueInput{next.String(), s.claim, false}, m.acquire(next)).result == acquired, neverFinishes)
 	}
 }
 
@@ -193,11 +193,12 @@ func progress(c *claim.Claim) queueProgress {
 	return queueProgress{c.Status, c.Run, c.Effect(), c.AwaitsSignal(), c.NeedsWakeUp()}
 }
 
-// exploreQueue searches breadth first from a task that has no claim.
+// exploreQueue searches breadth first from a task that has no claim. The variant afterBypass then searches from
+// the states of queueModel.bypassRepair.
 func exploreQueue(t *testing.T, r queueRules, variant queueCase, only violation) (f report) {
 	start := time.Now()
 	m := &queueModel{
-		t: t, rules: r, mixed: variant == besideOld, runs: maxRuns, only: only,
+		t: t, rules: r, runs: maxRuns, only: only,
 		claims: claims{list: []*claim.Claim{nil}, ids: map[string]claimID{}}, decisions: map[queueInput]queueDecision{},
 	}
 	if *deep {
@@ -209,23 +210,36 @@ func exploreQueue(t *testing.T, r queueRules, variant queueCase, only violation)
 	var known table[queueState]
 	known.add(queueState{wanted: original}, 0)
 	taken := []string{""} // for each known state, the step that led to it
-	for n, level := 0, 1; n < len(known.states) && f.violation == noViolation; n++ {
-		if n == level {
-			f.depth, level = f.depth+1, len(known.states)
-		}
+	visit := func(n int) queueState {
 		m.emit = func(next queueState, what string) {
 			m.check(&next)
 			if f.transitions++; f.violation == noViolation && known.add(next, uint32(n)) {
 				f.violation, taken = next.violation, append(taken, what)
 			}
 		}
-		s := known.states[n]
-		m.deliver(s)
-		m.work(s)
-		m.operate(s)
-		if variant == withStarts {
-			m.start(s)
+		return known.states[n]
+	}
+	search := func(first int) {
+		for n, level := first, len(known.states); n < len(known.states) && f.violation == noViolation; n++ {
+			if n == level {
+				f.depth, level = f.depth+1, len(known.states)
+			}
+			s := visit(n)
+			m.deliver(s)
+			m.work(s)
+			m.operate(s)
+			if variant == withStarts {
+				m.start(s)
+			}
 		}
+	}
+	search(0)
+	if m.bypassed = variant == afterBypass; m.bypassed {
+		reached := len(known.states)
+		for n := range reached {
+			m.bypassRepair(visit(n))
+		}
+		search(reached)
 	}
 	var steps []string
 	for n := len(taken) - 1; n != 0 && f.violation != noViolation; n = int(known.parent[n]) {
@@ -238,10 +252,10 @@ func exploreQueue(t *testing.T, r queueRules, variant queueCase, only violation)
 
 // On an existing queue, no call starts after a cancel has succeeded, no discard changes what runs, a recorded repair
 // outranks every other payload, a failed task keeps its signals, and an erase is final (claim/C32, claim/C33, claim/C35).
-func TestQueue_HoldsInEveryInterleaving(t *testing.T) { checkQueue(t, thisRelease) }
+func TestQueue_HoldsInEveryInterleaving(t *testing.T) { checkQueue(t, noClaim) }
 
-// Workers of release 0.4.0 obey a cancel, and the record of a repair that they leave behind blocks no later run.
-func TestQueue_HoldsBesideTheLastRelease(t *testing.T) { checkQueue(t, besideOld) }
+// The record of a repair whose run has started with another payload blocks no later run.
+func TestQueue_HoldsAfterABypassedRepair(t *testing.T) { checkQueue(t, afterBypass) }
 
 func checkQueue(t *testing.T, variant queueCase) {
 	f := exploreQueue(t, productQueue, variant, noViolation)
