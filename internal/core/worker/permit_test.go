@@ -89,10 +89,10 @@ func TestPermit_IsRequiredForAMessagePastItsNotAfter(t *testing.T) {
 			}}
 			task := taskOfRun(1)
 			task.Type, task.NotAfter = "flow", time.Now().Add(time.Minute)
-			b.Worker.Handle(t.Context(), b.delivery(task, 1))
+			b.Handle(t.Context(), b.delivery(task, 1))
 			time.Sleep(10 * time.Minute)
 			b.Admission = gate
-			s := b.Worker.Handle(t.Context(), b.delivery(task, 1))
+			s := b.Handle(t.Context(), b.delivery(task, 1))
 			retried := s.Action == delivery.ScheduleRetry && s.NotAfter.After(time.Now())
 			if calls != want || retried != (want == 0) || gate.permits != 0 {
 				t.Errorf("%+v: %+v after %d calls", gate, s, calls)

@@ -120,7 +120,7 @@ func (f *flowEnv) receive(id string, change ...func(*delivery.Delivery)) deliver
 	for _, c := range change {
 		c(&d)
 	}
-	f.last = f.Worker.Handle(f.t.Context(), d)
+	f.last = f.Handle(f.t.Context(), d)
 	return f.last
 }
 
