@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -146,12 +145,10 @@ func TestProject_UsesEachExistingResourceAlone(t *testing.T) {
 }
 
 func TestProject_IgnoresTheRegionOfAnExistingGroup(t *testing.T) {
-	dir, created := initProject(t, "-resource-group=team")
-	const file = "infra/worker.parameters.json"
-	must(t, os.WriteFile(filepath.Join(dir, file), []byte(regexp.MustCompile(`"location".*`).ReplaceAllString(created[file], "")), 0o600))
+	_, created := initProject(t, "-resource-group=team")
 	edited, err := created.With("infra/main.parameters.json", `"location"`, "${AZURE_LOCATION}", "northeurope")
 	must(t, err)
-	for name, tree := range map[string]agree.Tree{"created": created, "upgraded": runOnProject(t, "upgrade", dir), "edited": edited} {
+	for name, tree := range map[string]agree.Tree{"created": created, "edited": edited} {
 		resources, env := upProject(t, tree, nil)
 		for _, r := range topLevel(resources) {
 			if location := r.Body["location"]; location != env["AZURE_LOCATION"] && location != "global" {

@@ -2,11 +2,7 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -69,31 +65,14 @@ func checkSizes(t *testing.T, resources []arm.Resource, want sizes) {
 }
 
 func TestSizes_Project(t *testing.T) {
-	dir, tree := initProject(t)
+	_, tree := initProject(t)
 	up := func(tree agree.Tree, settings map[string]string) []arm.Resource {
 		resources, err := agree.Up(tree, map[string]arm.Object{"main": compiled(t)["init-main"], "worker": compiled(t)["init-worker"]}, newEnvironment(settings))
 		must(t, err)
 		return resources
 	}
 	checkSizes(t, up(tree, nil), sizes{0.25, 0.25, "Basic", "PT15M PT30M"})
-
-	// Earlier releases passed no sizes. test/compat upgrades the projects that they really wrote.
-	files, older := []string{"infra/main.parameters.json", "infra/worker.parameters.json"}, maps.Clone(tree)
-	for _, name := range files {
-		older[name] = regexp.MustCompile(`.*(_CPU|REGISTRY_TIER|ALERT_MINUTES)=.*\n`).ReplaceAllString(tree[name], "")
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(older[name]), 0o600))
-	}
-	checkSizes(t, up(older, nil), releasedSizes)
-
-	upgrade := exec.CommandContext(t.Context(), built(t, "oneeffect"), "upgrade", dir, "-tidy=false", "-source=git.example/r.git@v1.0.0")
-	if output, err := upgrade.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	for _, name := range files {
-		older[name] = readFile(t, filepath.Join(dir, name))
-	}
-	checkSizes(t, up(older, nil), releasedSizes)
-	checkSizes(t, up(older, sizeSettings(2, 1)), sizes{2, 1, "Premium", "PT15M PT30M"})
+	checkSizes(t, up(tree, sizeSettings(2, 1)), sizes{2, 1, "Premium", "PT15M PT30M"})
 }
 
 func TestSizes_FullStack(t *testing.T) {

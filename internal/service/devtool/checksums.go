@@ -1,8 +1,8 @@
 package devtool
 
 import (
+	"cmp"
 	"crypto/sha256"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,10 +19,11 @@ import (
 // checksumFile records what init or upgrade wrote, so that the next upgrade can detect the user's edits.
 const checksumFile = "oneeffect.sum"
 
-// releasedChecksums describes a project of release 0.3.0, which wrote no checksumFile.
-//
-//go:embed v0.3.0.sum
-var releasedChecksums []byte
+// oldestRelease is the earliest release whose projects "oneeffect upgrade" accepts. The parameters files of an earlier
+// one lack settings that the templates need to leave its deployment unchanged.
+const oldestRelease = "v0.8.0"
+
+const upgradeFirst = `first run "oneeffect upgrade" of ` + oldestRelease + `, and follow that release's docs/reference/upgrading.md`
 
 // checksums maps each path in the project to the SHA-256 of the file. One more entry, under releaseKey, names
 // the release that wrote the files.
@@ -52,8 +53,8 @@ func (p *project) checksums(files map[string][]byte, lib library) checksums {
 	return sums
 }
 
-// checksum hashes a generated file after removing the project's name, which azure.yaml contains. An unedited file then
-// has the same hash in every project, so that one list, releasedChecksums, fits them all.
+// checksum hashes a generated file after removing the project's name, which azure.yaml contains. The checksums that
+// projects have stored were computed in this way.
 func (p *project) checksum(content []byte) string {
 	withoutName := strings.NewReplacer(`name: "`+p.Name+`"`, `name: ""`, "rg-"+p.Name+"-$", "rg--$")
 	return fileChecksum([]byte(withoutName.Replace(plainText(content))))
@@ -75,10 +76,11 @@ func (c checksums) encode() (text []byte) {
 	return text
 }
 
+// readChecksums reads the checksums of a project of oldestRelease or later.
 func readChecksums(dir string) (checksums, error) {
 	text, err := os.ReadFile(filepath.Join(dir, checksumFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		text = releasedChecksums
+		return nil, fmt.Errorf("%s is missing: restore it from version control; if the project never had one, %s", checksumFile, upgradeFirst)
 	} else if err != nil {
 		return nil, err
 	}
@@ -89,6 +91,9 @@ func readChecksums(dir string) (checksums, error) {
 			return nil, fmt.Errorf("%s: %q is not a path and a checksum: restore the file from version control", checksumFile, strings.TrimSpace(line))
 		}
 		sums[fields[0]] = fields[1]
+	}
+	if release := sums[releaseKey]; isNewer(oldestRelease, release) {
+		return nil, fmt.Errorf("%s is from %s: %s", checksumFile, cmp.Or(release, "an early release"), upgradeFirst)
 	}
 	return sums, nil
 }

@@ -32,6 +32,10 @@ type upgradePlan struct {
 }
 
 func planUpgrade(dir string, lib library) (*upgradePlan, error) {
+	previous, err := readChecksums(dir)
+	if err != nil {
+		return nil, err
+	}
 	p, err := readProject(dir)
 	if err != nil {
 		return nil, err
@@ -47,10 +51,7 @@ func planUpgrade(dir string, lib library) (*upgradePlan, error) {
 	if err := p.addMicrosoftFiles(files); err != nil {
 		return nil, err
 	}
-	u := &upgradePlan{dir: dir, project: p, library: lib, writes: map[string][]byte{}}
-	if u.previous, err = readChecksums(dir); err != nil {
-		return nil, err
-	}
+	u := &upgradePlan{dir: dir, project: p, library: lib, previous: previous, writes: map[string][]byte{}}
 	if release := u.previous[releaseKey]; isNewer(release, process.SourceVersion) {
 		return nil, fmt.Errorf("the project has oneeffect %s, and this command would downgrade it to %s: install %[1]s or later", release, process.SourceVersion)
 	}
@@ -60,13 +61,8 @@ func planUpgrade(dir string, lib library) (*upgradePlan, error) {
 	u.next = p.checksums(files, lib)
 	errs := []error{u.planLibrary()}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		switch {
-		case isUpgraded(name):
+		if isUpgraded(name) {
 			errs = append(errs, u.planFile(name, files[name]))
-		case addedParameters[name] != nil:
-			errs = append(errs, u.planParameters(name))
-		case (name == devConfigFile || name == consoleParameters) && !exists(u.path(name)):
-			u.writes[name] = files[name]
 		}
 	}
 	return u, errors.Join(errs...)
@@ -129,23 +125,6 @@ func (u *upgradePlan) planFile(name string, content []byte) error {
 		u.conflicts = append(u.conflicts, name)
 	case exists(u.path(name + conflictSuffix)): // the user has not yet merged an earlier upgrade's conflict
 		u.conflicts = append(u.conflicts, name)
-	}
-	return nil
-}
-
-func (u *upgradePlan) planParameters(name string) error {
-	stored, err := os.ReadFile(u.path(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	extended, err := addParameters(stored, addedParameters[name])
-	if err != nil {
-		return fmt.Errorf("%s: %w", u.path(name), err)
-	}
-	if !bytes.Equal(extended, stored) {
-		u.writes[name] = extended
 	}
 	return nil
 }

@@ -1,19 +1,20 @@
 package devtool
 
 import (
-	"encoding/json"
 	"io"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"oneeffect/internal/service/process"
+	"oneeffect/test/support/prose"
 )
 
-// The upgrade of a real project of release 0.3.0 is tested in test/compat.
+// The upgrade of a real project of release 0.8.0 is tested in test/compat.
 
 // newRelease is the flag that selects a made-up release to upgrade to.
 const newRelease = "-source=git.example/r.git@v2.0.0"
@@ -74,6 +75,7 @@ func TestUpgrade_ReplacesOnlyUneditedFiles(t *testing.T) {
 	}
 	must(t, os.Remove(filepath.Join(dir, devConfigFile)))
 	must(t, os.Remove(filepath.Join(dir, workflowFile)))
+	delete(want, devConfigFile)
 	delete(want, workflowFile)
 	want["go.mod"] = strings.Replace(want["go.mod"], "v1.0.0", "v2.0.0", 1)
 
@@ -123,29 +125,42 @@ func TestUpgrade_ReplacesTheCopyUnlessItIsEdited(t *testing.T) {
 
 func TestUpgrade_AddsNoSecondPipeline(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir, "go.mod", "module mine\nrequire "+libraryModule+" v0.0.0\n")
-	write(t, dir, ".github/workflows/mine.yml", "")
+	must(t, initIn(t, dir, "-queue=orders -key=.body"))
+	sums, err := readChecksums(dir)
+	must(t, err)
+	delete(sums, workflowFile)
+	write(t, dir, checksumFile, string(sums.encode()))
+	must(t, os.Rename(filepath.Join(dir, workflowFile), filepath.Join(dir, ".github/workflows/mine.yml")))
+	want := readTree(t, dir)
+	want["go.mod"] = strings.Replace(want["go.mod"], "v1.0.0", "v2.0.0", 1)
 	must(t, upgradeIn(t, dir, newRelease))
-	if got := readTree(t, dir); len(got) != 3 || got[checksumFile] == "" {
-		t.Errorf("files = %q, want only the checksums to be added", got)
+	if got := readTree(t, dir); !maps.Equal(got, want) {
+		t.Errorf("files = %q, want only go.mod to change", slices.Sorted(maps.Keys(got)))
 	}
 }
 
-func TestAddParameters_KeepsExistingValues(t *testing.T) {
-	for _, variables := range []string{`{}`, `{"A": "\u0024"}`} {
-		const kept = `"slots": {"value": "3"}, "databaseName": {"value": "mine"}`
-		got, err := addParameters([]byte(`{"parameters": {"variables": {"value": `+variables+"},\r\n"+kept+"}}"), addedParameters[workerParameters])
-		text := string(got)
-		if err != nil || !json.Valid(got) || !strings.Contains(text, kept) || !strings.Contains(text, variables[1:]) || strings.Count(text, "slots") != 1 {
-			t.Errorf("got %s, %v", got, err)
-		}
-		if parameterValue[string](got, "stop") == "" || parameterValue[map[string]string](got, "variables")["ONEEFFECT_WORKER_SEND_TO"] == "" {
-			t.Errorf("a new setting is missing: %s", got)
-		}
-		if strings.Count(text, "\n") != strings.Count(text, "\r\n") {
-			t.Errorf("the line ends are mixed: %q", got)
+func TestUpgrade_RequiresAProjectOfTheOldestRelease(t *testing.T) {
+	dir := t.TempDir()
+	must(t, initIn(t, dir, "-queue=orders -key=.body"))
+	current := releaseKey + " " + process.SourceVersion + "\n"
+	others := strings.Replace(readTree(t, dir)[checksumFile], current, "", 1)
+	rejects := func(cause string) {
+		t.Helper()
+		before := readTree(t, dir)
+		if err := upgradeIn(t, dir, newRelease); err == nil || !prose.Names(err.Error(), checksumFile+" & oneeffect upgrade & v0.8.0 & "+cause) || !maps.Equal(readTree(t, dir), before) {
+			t.Errorf("error = %v, want %q and no change", err, cause)
 		}
 	}
+	for _, release := range []string{"v0.7.0", "v0.8.0-dev"} {
+		write(t, dir, checksumFile, releaseKey+" "+release+"\n"+others)
+		rejects(release)
+	}
+	write(t, dir, checksumFile, others)
+	rejects("release")
+	must(t, os.Remove(filepath.Join(dir, checksumFile)))
+	rejects("missing")
+	write(t, dir, checksumFile, releaseKey+" v0.8.0\n"+others)
+	must(t, upgradeIn(t, dir, newRelease))
 }
 
 func TestUpgrade_RestoresMissingFilesOfTheCopy(t *testing.T) {
@@ -206,9 +221,10 @@ func TestIsNewer_OrdersReleases(t *testing.T) {
 func TestUpgrade_RejectsADeploymentWithoutItsParameters(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "go.mod", "module mine\nrequire "+libraryModule+" v0.0.0\n")
+	write(t, dir, checksumFile, releaseKey+" "+oldestRelease)
 	write(t, dir, workerParameters, "{}")
 	err := upgradeIn(t, dir, newRelease)
-	if got := readTree(t, dir); err == nil || !strings.Contains(err.Error(), mainParameters+" is missing") || len(got) != 2 || strings.Contains(got["go.mod"], "v2") {
+	if got := readTree(t, dir); err == nil || !strings.Contains(err.Error(), mainParameters+" is missing") || len(got) != 3 || strings.Contains(got["go.mod"], "v2") {
 		t.Errorf("error %v, and the files %q", err, got)
 	}
 }
