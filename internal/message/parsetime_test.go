@@ -6,15 +6,10 @@ import (
 	"time"
 )
 
-func TestParseTime_AcceptsSpellingsWithAZone(t *testing.T) {
+func TestParseTime_AcceptsRFC3339(t *testing.T) {
 	want := time.Date(2030, 1, 31, 9, 0, 0, 0, time.UTC)
 	for _, text := range []string{
-		"2030-01-31T09:00:00Z", "2030-01-31 09:00:00.000Z", "2030-01-31t09:00:00z", " 2030-01-31T09:00Z ", "20300131T090000Z",
-		"2030-01-31T10:00:00+0100", "2030-01-31 10:00:00+01", "2030-01-31 14:30 +05:30", "2030-01-31 04:00:00,0-05:00",
-		"2030-01-31 09:00:00 UTC", "2030/01/31 09:00 GMT", "2030-01-31 10:00 UTC+01:00", "2030-01-31 10:00:00 +0100 CET",
-		"2030-01-31T10:00+01:00[Europe/Rome]", "2030-01-31 10:00:00.0000000 +01:00",
-		"Thu, 31 Jan 2030 09:00:00 GMT", "Thu, 31 Jan 2030 10:00:00 +0100", "Thu Jan 31 09:00:00 UTC 2030",
-		"2030-01-31 11:00 GMT+2", "2030-01-31 14:30+530", "Thu Jan 31 2030 10:00:00 GMT+0100 (Central European Standard Time)",
+		"2030-01-31T09:00:00Z", "2030-01-31 09:00:00.000Z", "2030-01-31t09:00:00z", "2030-01-31T10:00:00.0000000+01:00", "2030-01-31 04:00:00-05:00",
 	} {
 		if got, err := ParseTime(text); err != nil || !got.Equal(want) {
 			t.Errorf("ParseTime(%q) = %v, %v", text, got, err)
@@ -22,10 +17,11 @@ func TestParseTime_AcceptsSpellingsWithAZone(t *testing.T) {
 	}
 }
 
-func TestParseTime_RejectsAmbiguousTimes(t *testing.T) {
+func TestParseTime_RejectsOtherForms(t *testing.T) {
 	for _, text := range []string{
 		"", "2030-01-31", "2030-01-31 09:00:00", "2030-01-31 09:00 CST", "01/02/2030 09:00Z", "2030-02-31T09:00:00Z",
 		"2030-01-31 09:00 PM UTC", "1896080400", "Thu, 31 Jan 2030 09:00:00 EST",
+		"2030-01-31T09:00Z", "2030-01-31T10:00:00+0100", "2030-01-31T10:00:00 01:00", "Thu, 31 Jan 2030 09:00:00 GMT",
 	} {
 		if got, err := ParseTime(text); err == nil || !strings.Contains(err.Error(), "2030-01-31T09:00:00Z") {
 			t.Errorf("ParseTime(%q) = %v, %v; want an error with an example", text, got, err)
