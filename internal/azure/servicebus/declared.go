@@ -1,17 +1,12 @@
 package servicebus
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"time"
-	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/tidwall/jsonc"
 
 	"oneeffect/internal/message"
@@ -41,9 +36,8 @@ func Declared(from io.Reader) (map[string]Entity, error) {
 			}
 		}
 	}
-	text = message.UTF8(text)
-	if err := json.Unmarshal(jsonc.ToJSON(text), &file); err != nil {
-		return nil, fmt.Errorf("read entities: %w", explainJSON(text, err))
+	if err := json.Unmarshal(jsonc.ToJSON(message.UTF8(text)), &file); err != nil {
+		return nil, fmt.Errorf("read entities: %w", err)
 	}
 	entities := map[string]Entity{}
 	var errs []error
@@ -65,26 +59,6 @@ func Declared(from io.Reader) (map[string]Entity, error) {
 		return nil, fmt.Errorf("read entities: %w", err)
 	}
 	return entities, nil
-}
-
-// explainJSON rewords a decoding error in terms of the file: it gives the line, and no Go type.
-func explainJSON(text []byte, err error) error {
-	var offset int64
-	rest := func() []byte { return text[min(int(offset), len(text)):] }
-	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		offset, err = syntax.ByteOffset, syntax.Err
-		if c, size := utf8.DecodeRune(rest()); size == 1 && (c == utf8.RuneError || c == 0) {
-			err = errors.New("the text is not UTF-8, but another encoding such as Windows-1252: save the file as UTF-8")
-		}
-	} else if mismatch, ok := errors.AsType[*json.SemanticError](err); ok && mismatch.GoType != nil {
-		expected := map[reflect.Kind]string{
-			reflect.Int: "a whole number without quotes", reflect.Bool: "true or false without quotes", reflect.String: "a string", reflect.Slice: "a list",
-		}[mismatch.GoType.Kind()]
-		offset, err = mismatch.ByteOffset, fmt.Errorf("the value at %q must be %s", mismatch.JSONPointer, cmp.Or(expected, "an object"))
-	} else {
-		return err
-	}
-	return fmt.Errorf("line %d: %w", 1+bytes.Count(text[:len(text)-len(rest())], []byte("\n")), err)
 }
 
 // shorter returns the shorter of two durations, where zero means unset.

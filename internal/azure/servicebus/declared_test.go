@@ -9,8 +9,8 @@ import (
 
 func TestDeclared_NamesThePlaceAndCause(t *testing.T) {
 	for queue, want := range map[string]string{
-		"\"Name\": \"K\xf6ln\"":                                  "line 2 & Windows-1252",
-		`"Properties": {"MaxDeliveryCount": "5"}`:                "line 2 & MaxDeliveryCount & quotes",
+		"\"Name\": \"K\xf6ln\"":                                  "Queues/0/Name & UTF-8",
+		`"Properties": {"MaxDeliveryCount": "5"}`:                "Queues/0/Properties/MaxDeliveryCount & string & int",
 		`"Name": "q", "Properties": {"LockDuration": "5\u001b"}`: `LockDuration & "q" & PT5M`,
 	} {
 		_, err := Declared(strings.NewReader(`{"UserConfig": {"Namespaces": [{"Queues": [` + "\n{" + queue + `}]}]}}`))

@@ -1,35 +1,16 @@
 package yamlhandler
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/call/httpcall"
 )
-
-// checkText reports the first character that a YAML file cannot contain. The YAML library's error has no position.
-func checkText(text string) error {
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
-		for i, c := range line {
-			switch {
-			case c == 0, c == utf8.RuneError && !strings.HasPrefix(line[i:], "\uFFFD"):
-				return fmt.Errorf("line %d, column %d: the text is not UTF-8, but another encoding such as Windows-1252: save the file as UTF-8", number, 1+utf8.RuneCountInString(line[:i]))
-			case unicode.IsControl(c) && !strings.ContainsRune("\t\r\n\u0085", c):
-				return fmt.Errorf("line %d, column %d: remove the control character %q", number, 1+utf8.RuneCountInString(line[:i]), c)
-			}
-		}
-	}
-	return nil
-}
 
 var lineBreak = regexp.MustCompile(`[ \t]*[\r\n]\s*`)
 

@@ -49,16 +49,16 @@ func TestReadHandlers_KeepsTheLineBreakOfDataInABody(t *testing.T) {
 func TestReadHandlers_NamesThePlaceAndCauseOfABadCharacter(t *testing.T) {
 	const entry = validEntry + "  request: { url: 'http://h/' }\n  "
 	for text, want := range map[string]string{
-		entry + "# K\xf6ln\n":                               "line 5, column 6 … Windows-1252 … UTF-8",
-		"-\x00 \x00t\x00":                                   "line 1 … UTF-8",
-		entry + "# \x1b[0m\n":                               `line 5, column 5 … '\x1b'`,
+		entry + "# K\xf6ln\n":                               "invalid YAML … UTF-8 octet",
+		"-\x00 \x00t\x00":                                   "control character … UTF-8",
+		entry + "# \x1b[0m\n":                               "control character … 27",
 		entry + `"a\e[0m": 1`:                               `line 5 … unknown field a\x1b`,
 		entry + `response: { success: ".a \e\n b" }`:        `line 5 … jq`,
-		entry + "limits: [\n\n- type: b\n":                  "line 7 … YAML",
-		entry + `retry: { attempts: "5" }`:                  "line 5 … retry.attempts … quotes",
+		entry + "limits: [\n\n- type: b\n":                  "YAML … L7",
+		entry + `retry: { attempts: "5" }`:                  "line 5 … retry.attempts … whole number … text",
 		entry + `auth: { basic: { password: "${INNER}" } }`: `line 5 … password … INNER … '\n'`,
 		strings.Replace(entry, "h/", "h/${INNER}", 1):       `line 4 … url … INNER … '\n'`,
-		strings.Replace(entry, "true", `"true"`, 1):         "line 2 … idempotency.honoured … quotes",
+		strings.Replace(entry, "true", `"true"`, 1):         "line 2 … idempotency.honoured … true or false … text",
 	} {
 		_, errs := parse(strings.NewReader(text), env("INNER", "hidden\nvalue"))
 		if len(errs) != 1 || !names(errs[0].Error(), want) || strings.ContainsFunc(errs[0].Error(), unicode.IsControl) || strings.Contains(errs[0].Error(), "hidden") {

@@ -11,8 +11,8 @@ import (
 )
 
 // load decodes as much of the YAML node n as is valid, and reports the errors. path is n's key for error messages, or
-// empty if n is a whole handler. load returns false if a whole mapping or list is unusable: validating n further would
-// only report its fields as missing.
+// empty if n is a whole handler. load returns false if a mapping, list or number is unusable: validating n further would
+// only report its fields as missing, or the number as 0.
 func (p *parser) load(n *yaml.Node, path string, into any) bool {
 	err := n.Load(into, yaml.WithKnownFields())
 	all, ok := errors.AsType[*yaml.LoadErrors](err)
@@ -24,53 +24,23 @@ func (p *parser) load(n *yaml.Node, path string, into any) bool {
 	}
 	paths, usable := keyPaths{}, true
 	paths.add(n, path)
-	var unquoted bool
 	for _, one := range all.Errors {
-		value := paths[position{one.Mark.Line, one.Mark.Column}]
-		text, expected := explain(one.Message, value.path)
-		if unquote(value.node, expected) {
-			text, unquoted = fmt.Sprintf("%s must be %s, not text: remove the quotes", value.path, expected), true
-		}
+		text, expected := explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}])
 		p.errorf(one.Mark.Line, "%s", text)
-		usable = usable && expected != aMapping && expected != aList
-	}
-	if unquoted {
-		// Validate the values as they were meant, and not as zeros. The remaining errors are reported above.
-		_ = n.Load(into, yaml.WithKnownFields())
+		usable = usable && expected != aMapping && expected != aList && expected != aWholeNumber
 	}
 	return usable
 }
 
-// unquote removes the quotes from a value if it is then of the expected kind, and reports whether it did.
-func unquote(n *yaml.Node, expected string) bool {
-	switch {
-	case n == nil || n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0:
-		return false
-	case expected == aWholeNumber && smallInteger.MatchString(n.Value):
-		n.Tag = "!!int"
-	case expected == aBoolean && (n.Value == "true" || n.Value == "false"):
-		n.Tag = "!!bool"
-	default:
-		return false
-	}
-	n.Style = 0
-	return true
-}
-
 // keyPaths maps the position of each value to its key, such as steps[0].request.
-type keyPaths map[position]keyedValue
-
-type keyedValue struct {
-	path string
-	node *yaml.Node
-}
+type keyPaths map[position]string
 
 func (k keyPaths) add(n *yaml.Node, path string) {
 	where := position{n.Line, n.Column}
 	if _, seen := k[where]; seen { // aliases may form a cycle
 		return
 	}
-	k[where] = keyedValue{path, n}
+	k[where] = path
 	if n.Kind == yaml.AliasNode {
 		k.add(n.Alias, path)
 	}

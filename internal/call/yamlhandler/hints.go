@@ -1,7 +1,6 @@
 package yamlhandler
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -16,54 +15,11 @@ import (
 // curlyQuoted matches a value that starts with a curly quote.
 var curlyQuoted = regexp.MustCompile(`(^|: +)[‘’“”„]`)
 
-// unquotedCron matches a cron expression in which YAML finds an alias or a reserved character.
-var unquotedCron = regexp.MustCompile(`\b(cron|schedule): +([^"'{]*,)?(\*[ /]|@)`)
-
-// quotedText matches a value in quotes.
-var quotedText = regexp.MustCompile(`"[^"]*"|'[^']*'`)
-
 // backslashFix is the fix for a Windows path or a regular expression in double quotes.
 const backslashFix = "a backslash in double quotes starts an escape: use single quotes, or double each backslash"
 
-// syntaxError adds the likely cause to a YAML syntax error. It never quotes the file,
-// which may contain secrets.
-func syntaxError(text string, err error) error {
-	if strings.TrimSpace(text) == "" {
-		return fmt.Errorf(`the file is empty: start each handler with "- type: NAME" (%w)`, err)
-	}
-	cause, ok := errors.AsType[*yaml.LoadError](err)
-	if !ok {
-		return err
-	}
-	problem := printable(cause.Message + " " + cause.ContextMsg)
-	if start := cause.ContextMark.Line; start > 0 && start < cause.Mark.Line {
-		problem += fmt.Sprintf(" that starts on line %d", start)
-	}
-	// The parser may notice an error only on the following line.
-	lines := strings.Split(text, "\n")
-	for n := min(cause.Mark.Line, len(lines)); n >= max(cause.Mark.Line-1, 1); n-- {
-		switch line := strings.TrimLeft(lines[n-1], " "); {
-		case strings.HasPrefix(line, "\t"):
-			return fmt.Errorf("line %d: indent with spaces, not tabs (%s)", n, problem)
-		case strings.HasPrefix(line, "```"):
-			return fmt.Errorf("line %d: remove the Markdown code fence (%s)", n, problem)
-		case strings.Contains(line, "\u00a0"):
-			return fmt.Errorf("line %d: replace the non-breaking space with a space (%s)", n, problem)
-		case curlyQuoted.MatchString(line):
-			return fmt.Errorf("line %d: replace the curly quotes with straight quotes (%s)", n, problem)
-		case unquotedCron.MatchString(line):
-			return fmt.Errorf("line %d: %s (%s)", n, quoteCron, problem)
-		case strings.Contains(cause.ContextMsg, "flow") && strings.Contains(quotedText.ReplaceAllString(line, ""), "${"):
-			return fmt.Errorf(`line %d: inside { } or [ ], put quotes around a value with a variable, as in "${NAME}" (%s)`, n, problem)
-		case strings.Contains(line, `\`) && (strings.Contains(cause.Message, "escape") || strings.Contains(cause.Message, "hex")):
-			return fmt.Errorf("line %d: %s (%s)", n, backslashFix, problem)
-		}
-	}
-	if cause.Mark.Line == 0 {
-		return err
-	}
-	return fmt.Errorf("line %d, column %d: invalid YAML: %s", cause.Mark.Line, cause.Mark.Column, problem)
-}
+// syntaxRules follows every error of the YAML parser, whose own text names a place but no fix.
+const syntaxRules = "save the file as UTF-8, indent with spaces, and put single quotes around a cron expression, a path or a value with ${NAME}"
 
 // followsFromUnset reports whether e is an invalid-URL error on a line with an unset variable. Such an error would
 // mislead: the variable is reported separately, and the URL may well be correct.

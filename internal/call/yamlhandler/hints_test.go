@@ -13,10 +13,8 @@ func names(text, want string) bool {
 
 func TestReadHandlers_NamesTheLikelyCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"\n":                              "the file is empty",
-		"- type: a\n\tresult: /id\n":      "line 2: indent with spaces",
-		"```yaml\n- type: a\n```\n":       "line 1: remove the Markdown",
-		"- type:\u00a0a\n  result: /id\n": "line 1: replace the non-breaking",
+		"\n":                         "no documents",
+		"- type: a\n\tresult: /id\n": "L2.C1: found a tab",
 		"- type: a\n  idempotency: { honored: true }\n":                                      "write honoured",
 		"- type: a\n  request: { url: 'http://h/' }\n  auth: { oauth2: { token_url: x } }\n": "write tokenUrl",
 	} {
@@ -48,14 +46,13 @@ func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
 		"<<: { poll: true }":                             "line 2: poll … a mapping",
 		"result: &r /id\n- tls: *r":                      "line 2: tls … a mapping … not text",
 		"result: &r [*r]":                                "line 2: result … text … not a list",
-		"request:\n    headers: { X-K: ${V} }":           `line 3: … quotes … "${NAME}"`,
-		"auth: { oauth2: { scopes: [a, ${V}] } }":        `line 2: … quotes … "${NAME}"`,
-		`tls: { ca: "${V}" ]`:                            "line 2, column … invalid YAML",
-		`tls: { ca: "C:\certs\ca.pem" }`:                 "line 2: … backslash … single quotes",
-		`tls: { ca: "C:\Users\ca.pem" }`:                 "line 2: … backslash … single quotes",
+		"request:\n    headers: { X-K: ${V} }":           "L3 … quotes … ${NAME}",
+		"auth: { oauth2: { scopes: [a, ${V}] } }":        "L2 … quotes … ${NAME}",
+		`tls: { ca: "${V}" ]`:                            "invalid YAML … L2",
+		`tls: { ca: "C:\certs\ca.pem" }`:                 "L2 … escape … single quotes",
+		`tls: { ca: "C:\Users\ca.pem" }`:                 "L2 … single quotes",
 		`tls: { ca: "C:\temp\new.pem" }`:                 "line 2: … backslash … single quotes",
 		"request: { json: { a: 1 } }":                    "line 2: request.json: text is expected",
-		"request:\n    json: ‘{a: .id}’":                 "line 3: replace the curly quotes",
 		"request:\n    url: “http://h/”":                 "line 3: url … curly quote",
 		"poll: { done: '.body == “ok”' }":                "line 2: … jq … character 10 … curly quote",
 		"poll: { done: '\"${V}\"\u00a0== .body' }":       "line 2: … jq … character 7 … non-breaking space",

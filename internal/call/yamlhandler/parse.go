@@ -1,7 +1,6 @@
 package yamlhandler
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -40,7 +39,7 @@ func parse(r io.Reader, getenv func(string) string) (declared []Declared, errs [
 	var document yaml.Node
 	text = message.UTF8(text)
 	if err := yaml.Load(text, &document); err != nil {
-		return nil, []error{cmp.Or(checkText(string(text)), syntaxError(string(text), err))}
+		return nil, []error{fmt.Errorf("invalid YAML: %s (%s)", printable(err.Error()), syntaxRules)}
 	}
 	p := parser{environment: getenv, types: map[string]int{}, sources: map[position]string{}}
 	declared = p.document(&document)

@@ -39,13 +39,13 @@ func TestSchedule_ErrorsNameTheLineAndTheFix(t *testing.T) {
 		`"0 2 * * *"`:                       {"line 4", "mapping", "cron:"},
 		`{ cron: "" }`:                      {"line 4", "0 2 1 * *"},
 		`{ cron: "0 0 30 2 *" }`:            {"line 4", "never"},
-		`{ cron: */15 * * * * }`:            {"line 4", "quotes"},
-		`{ cron: 0 1,*/2 * * * }`:           {"line 4", "quotes"},
+		`{ cron: */15 * * * * }`:            {"L4", "quotes"},
+		`{ cron: 0 1,*/2 * * * }`:           {"L4", "quotes"},
 		`{ cron: 0,30 * * * * }`:            {"line 4", "quotes"},
 		`{ cron: 0 2 * * 1,5, zone: UTC }`:  {"line 4", "quotes"},
 		`{ cron: "@daily", timeZone: UTC }`: {"line 4", "write zone"},
-		"\n    cron: * * * * *":             {"line 5", "quotes"},
-		"\n    cron: @daily":                {"line 5", "quotes"},
+		"\n    cron: * * * * *":             {"L5", "quotes"},
+		"\n    cron: @daily":                {"L5", "quotes"},
 		"\n    cron: 0 0 2 * * *\n    zone: Berlin\n    missed: skip": {"line 5: cron", "found 6", "line 6: time zone", "line 7: schedule.missed"},
 	} {
 		_, err := loadWithSchedule(text)
