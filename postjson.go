@@ -7,21 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"mime"
 	"net/http"
 	"net/url"
 	"reflect"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"oneeffect/internal/call/httpcall"
-
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/htmlindex"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // maxResponse limits the body that PostJSON decodes.
@@ -60,8 +52,8 @@ func PostJSON[R, P, B any](ctx context.Context, t Task[P], url string, body B, h
 		return result, err
 	}
 	defer resp.Body.Close()
-	text, err := readText(resp)
-	if err == nil && len(text) > 0 {
+	text, err := httpcall.ReadText(resp, maxResponse)
+	if text = bytes.TrimSpace(text); err == nil && len(text) > 0 {
 		err = decodeResponse(&httpcall.Response{Header: resp.Header, Body: text}, &result)
 	}
 	if err != nil {
@@ -138,22 +130,4 @@ func decodeResponse[R any](r *httpcall.Response, into *R) error {
 		return nil
 	}
 	return decode(r.Body, into)
-}
-
-// readText returns a body as UTF-8, decoded by its byte order mark or else by its charset.
-func readText(resp *http.Response) ([]byte, error) {
-	text, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxResponse))
-	if err != nil {
-		return nil, err
-	}
-	declared := encoding.Nop
-	if _, parameters, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err == nil {
-		if known, err := htmlindex.Get(parameters["charset"]); err == nil {
-			declared = known
-		}
-	}
-	if plain := declared == encoding.Nop || declared == unicode.UTF8; !plain || !utf8.Valid(text) || bytes.HasPrefix(text, []byte("\uFEFF")) {
-		text, _, err = transform.Bytes(unicode.BOMOverride(declared.NewDecoder()), text) // copies the body
-	}
-	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\uFEFF"))), err
 }

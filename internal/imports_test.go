@@ -119,7 +119,7 @@ var libraries = []struct {
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"test/fixture/apitest", "test/evidence"}, "no product package validates JSON against a schema"},
 	{"github.com/go-json-experiment/json", []string{".", "client", "oneeffecttest", "cmd", "internal", "emulator", "test"}, "this package does not handle JSON"},
 	{"go.yaml.in/yaml/v4", []string{"internal/taskctl/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
-	{"golang.org/x/text", []string{".", "internal/azure", "internal/call", "internal/queue/content", "emulator/servicebus", "internal/taskctl/cli", "internal/taskctl/command", "internal/taskctl/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
+	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/operate/api", "internal/queue/content", "emulator/servicebus", "internal/taskctl/cli", "internal/taskctl/command", "internal/taskctl/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
 	{"golang.org/x/sync", []string{"internal", "cmd", "examples", "oneeffecttest", "test/harness", "test/bench"}, "this package starts no groups of goroutines"},
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},
 	{"go.opentelemetry.io/otel/exporters", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},

@@ -1,36 +1,9 @@
 package message
 
 import (
-	"bytes"
-	"encoding/binary"
-	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 )
-
-// UTF8 removes a byte order mark, and converts UTF-16 that starts with one. It returns
-// any other text unchanged, damaged UTF-16 included, for the JSON parser to judge.
-func UTF8(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(text)%2 == 0 && bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case len(text)%2 == 0 && bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(text, []byte("\ufeff"))
-	}
-	units := make([]uint16, len(text)/2-1)
-	for i := range units {
-		units[i] = order.Uint16(text[2+2*i:])
-	}
-	runes := utf16.Decode(units)
-	if !slices.Equal(utf16.Encode(runes), units) {
-		return text // damaged UTF-16: it has an unpaired surrogate
-	}
-	return []byte(string(runes))
-}
 
 // IsJSON reports whether a content type names JSON, whatever its parameters.
 func IsJSON(contentType string) bool {

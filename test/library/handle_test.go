@@ -105,6 +105,7 @@ func TestPostJSON_ClassifiesResponses(t *testing.T) {
 		"BOM":          {200, "text/plain", "\uFEFF\"é\"", 1, `applied "é"`},
 		"Latin-1":      {200, "application/json; charset=iso-8859-1", "\"\xe9\"", 1, `applied "é"`},
 		"UTF-16":       {200, "application/json; charset=iso-8859-1", "\xff\xfe\"\x00\xe9\x00\"\x00", 1, `applied "é"`},
+		"mislabelled":  {200, "application/json; charset=iso-8859-1", `"é"`, 1, `applied "é"`},
 		"meta tag":     {200, "application/json; charset=unknown", `"<meta charset=latin1>é"`, 1, `é"`},
 		"HTML":         {200, "text/html", "<html>", 2, "applied"},
 		"rejected":     {400, "text/plain", "email is missing", 1, "email is missing"},

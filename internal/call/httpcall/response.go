@@ -59,6 +59,16 @@ func ReadResponse(raw *http.Response, limit int, wrap func(io.Reader) io.Reader)
 	return r, rest, err
 }
 
+// ReadText returns a whole body of at most limit bytes as UTF-8. It does not decompress it.
+func ReadText(raw *http.Response, limit int64) (_ []byte, err error) {
+	r := Response{Header: raw.Header}
+	r.Body, err = io.ReadAll(http.MaxBytesReader(nil, raw.Body, limit))
+	if decoder := r.charset(true); decoder != nil && err == nil {
+		r.Body, _, err = transform.Bytes(decoder, r.Body)
+	}
+	return r.Body, err
+}
+
 func decompress(raw *http.Response) (io.Reader, error) {
 	switch name := strings.ToLower(raw.Header.Get("Content-Encoding")); name {
 	case "gzip", "x-gzip":

@@ -16,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/text/encoding/charmap"
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -67,10 +68,7 @@ func readText(r *http.Request) ([]byte, error) {
 	}
 	body := message.UTF8(buffer.Bytes())
 	if !utf8.Valid(body) && charsetOf(r) == "iso-8859-1" {
-		body = nil
-		for _, b := range buffer.Bytes() {
-			body = utf8.AppendRune(body, rune(b))
-		}
+		return charmap.ISO8859_1.NewDecoder().Bytes(buffer.Bytes())
 	}
 	return body, nil
 }

@@ -7,6 +7,8 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+
+	"oneeffect/internal/message"
 )
 
 // The elements in which DataContractSerializer writes a string and a byte array.
@@ -142,7 +144,7 @@ func readText(record byte, data []byte, inString bool) (value, rest []byte, ok b
 		return value, rest, ok && !inString
 	case unicodeText, unicodeText + 2, unicodeText + 4:
 		value, rest, ok = cutSized(data, record-unicodeText)
-		value, exact := decodeExactly(utf16LE, value)
+		value, exact := message.DecodeExactly(utf16LE, value)
 		return value, rest, ok && exact && inString
 	}
 	return nil, nil, false

@@ -45,7 +45,7 @@ func (b Body) Text() []byte {
 // the zero bytes at its start identify UTF-16 and UTF-32 more reliably than the declared charset.
 func (b Body) JSON() []byte {
 	if wide := WideEncoding(b.Data); wide != nil && !b.IsText {
-		text, _ := decodeExactly(wide, b.Data)
+		text, _ := message.DecodeExactly(wide, b.Data)
 		return trimBOM(text)
 	}
 	if text := b.Text(); bytes.Equal(text, b.Data) || jsontext.Value(text).IsValid() || !jsontext.Value(b.Data).IsValid() {
@@ -91,19 +91,6 @@ func WideEncoding(data []byte) encoding.Encoding {
 		return utf16LE
 	}
 	return nil
-}
-
-// decodeExactly converts data to UTF-8. If the conversion would lose information, it returns the input unchanged, and
-// false.
-func decodeExactly(e encoding.Encoding, data []byte) ([]byte, bool) {
-	text, err := e.NewDecoder().Bytes(data)
-	if err != nil {
-		return data, false
-	}
-	if again, err := e.NewEncoder().Bytes(text); err != nil || !bytes.Equal(again, data) {
-		return data, false
-	}
-	return text, true
 }
 
 func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
