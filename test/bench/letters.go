@@ -49,8 +49,8 @@ func (b *bench) measureLetters(ctx context.Context) error {
 		if err := b.failAll(ctx, s, "-queue="+message.Tasks, "-format=json", "-key=if .body.fail then .messageId else null end", "-type="+keylessType); err != nil {
 			return nil, err
 		}
-		return b.runTaskctl(ctx, s, []string{"--queue=" + message.Tasks, "--cosmos-endpoint=" + s.cosmosURL()},
-			counted{"standalone list", "\n", n + 1}, counted{"standalone replay --all", " replayed ", n - runs*unreadable})
+		return b.runTaskctl(ctx, s, []string{"--cosmos-endpoint=" + s.cosmosURL()},
+			counted{"dead-letters list --queue=" + message.Tasks, "\n", n + 1}, counted{"dead-letters replay --all --queue=" + message.Tasks, " replayed ", n - runs*unreadable})
 	})
 }
 

@@ -74,7 +74,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		"submit to COMPLETED: worker", "submit to COMPLETED: orchestrator", "batch: speed-up",
 		"library worker, 15 s lock: from SIGKILL to the next call",
 		"submit --file: memory growth for ten times the lines", "outbox: drain ÷ commit rate", "outbox, 3 replicas: duplicates",
-		"standalone replay --all: memory growth", "dead-letters replay --all: time growth",
+		"dead-letters replay --all --queue=tasks: memory growth", "dead-letters replay --all: time growth",
 		"workflow, step 200: worker's request units", "workflow: from a signal to the next call", "5 workflow steps: allocations",
 		"Go, 40 slots on 1 MiB results: peak memory", "YAML, 40 slots on 1 MiB results: peak memory", "a result of 24 KiB of records: create",
 		"5 workflow steps, share of 5 AddStep steps", "40 sleeping workflows: worker's goroutines", "40 sleeping workflows: other requests",

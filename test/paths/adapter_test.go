@@ -89,7 +89,7 @@ func (s *system) newOrchestrator(id, notifyTopic string) (run func(context.Conte
 	return service.Run, inprocess.Transport(service.Handler())
 }
 
-// taskctl does what the "taskctl standalone" commands do.
+// taskctl does what taskctl's commands do on an existing queue.
 type taskctl struct {
 	ctx   context.Context
 	conns process.Connections

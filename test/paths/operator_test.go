@@ -45,7 +45,7 @@ type resolution struct {
 
 func body(order string) json.RawMessage { return fmt.Appendf(nil, `{"order":%q}`, order) }
 
-// queueOperator sends messages as another system would, and uses "taskctl standalone".
+// queueOperator sends messages as another system would, and uses taskctl.
 type queueOperator struct {
 	taskctl
 	s *system

@@ -99,7 +99,7 @@ func (c apiConsole) replayAllSafe() bool {
 	return status == http.StatusOK && json.Unmarshal(body, &result) == nil && result.Failed == 0
 }
 
-// queueConsole does what the commands of "taskctl standalone" do, with the same code.
+// queueConsole does what taskctl's commands do on an existing queue, with the same code.
 type queueConsole struct{ *simulation }
 
 const consoleTimeout = 40 * time.Second
@@ -271,8 +271,13 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		// No other consumer runs here, so the operator asserts that of an inherited dead letter without a check. That must
 		// not count as an assertion about a claim that was not found.
 		asserted := how.asserted || l.Inherited
-		// As "taskctl standalone replay ID" does, overrule another operator's repair that has not started.
-		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", KeepPayload: true, NewKey: how.newKey, Asserted: asserted, IfNotFound: how.ifNotFound, ReplayDelay: c.pace.replaySettle})
+		o := deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: asserted, IfNotFound: how.ifNotFound, ReplayDelay: c.pace.replaySettle}
+		m, err := l.Replay(o)
+		if errors.Is(err, deadletter.ErrSuperseded) {
+			// Another operator's repair has not started. As the error advises, repair the task with the payload that should run.
+			o.Body = l.Body
+			m, err = l.Replay(o)
+		}
 		if err == nil {
 			err = l.FailAbandoned(ctx, c.db.Claims(), storeTimeout, "operator")
 		}

@@ -16,7 +16,7 @@
 //	simulation  runs a plan
 //	player      performs the plan's timed actions, one at a time
 //	vendor      the downstream, with its ledger of the effects that it has applied
-//	operator    the simulated operator, who uses the API or "taskctl standalone"
+//	operator    the simulated operator, who uses the API or taskctl
 //	witness     the record of every event, document version and call
 //	calm        finds the periods without faults, in which checks with a time limit apply
 //	tally       how often each fault, claim result, check and pair of features occurred

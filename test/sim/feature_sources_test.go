@@ -192,7 +192,7 @@ func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
 	return s.produce(ctx, entity, m) == nil
 }
 
-// queueOperator returns the Operator that "taskctl standalone" would use for a source.
+// queueOperator returns the Operator that taskctl would use for a source.
 func (s *simulation) queueOperator(source decoder.Source) *operator.Operator {
 	return &operator.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
 }

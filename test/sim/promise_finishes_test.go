@@ -96,7 +96,7 @@ func (s *simulation) lostAfterDiscard(task string) bool {
 	return ok && len(letters) == 0
 }
 
-// overdue returns the ids of the claims that "taskctl standalone list" shows as overdue.
+// overdue returns the ids of the claims that "taskctl dead-letters list" shows as overdue.
 func (s *simulation) overdue() (claims []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()

@@ -21,8 +21,6 @@ type Action struct {
 	// OnePayload makes a replay with a new key reject a task for which Filter matches different payloads. Without it,
 	// the replay runs the payload that failed, and skips the others.
 	OnePayload bool
-	// WithDiscarded makes a bulk replay include the tasks that an operator has discarded.
-	WithDiscarded bool
 	// IfVersion, if set, is the Message.Version that the operator last saw. The action fails with ErrChanged if the
 	// version has changed since. It requires that dead letters are selected by ID.
 	IfVersion string
@@ -33,7 +31,7 @@ type Action struct {
 }
 
 func (a Action) scope() deadletter.Scope {
-	return deadletter.Scope{Named: len(a.IDs) > 0, Filter: a.Filter, WithDiscarded: a.WithDiscarded}
+	return deadletter.Scope{Named: len(a.IDs) > 0, Filter: a.Filter}
 }
 
 // Result is what an action did with one dead letter.
@@ -82,9 +80,8 @@ func (e RemovalError) Unwrap() error { return e.Err }
 // bulkRun applies an operator's Action to many dead letters. It passes them to a deadletter.Bulk a page at a time.
 type bulkRun struct {
 	Action
-	o      *Operator
-	bulk   deadletter.Bulk[*Result] // its Plan and Discard must be set before run is called
-	oneRun bool                     // fail if a claim id in IDs has a dead letter that is not from its last run
+	o    *Operator
+	bulk deadletter.Bulk[*Result] // its Plan and Discard must be set before run is called
 
 	// ahead counts the messages of the current queue that were read and are not yet being removed. A removal must lock
 	// them all to reach a later message.
@@ -123,9 +120,6 @@ func (b *bulkRun) runNamed(ctx context.Context, r *reader) error {
 		return err
 	}
 	for _, m := range named {
-		if b.oneRun && r.claims[m.ClaimID] && m.OfAnotherRun() {
-			return SelectionError{ID: m.ClaimID, AnotherRun: true}
-		}
 		if b.IfVersion != "" && b.IfVersion != m.Version() {
 			return ErrChanged
 		}

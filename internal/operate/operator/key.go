@@ -36,7 +36,6 @@ func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit
 // AmbiguousError is an argument that could name dead letters of different tasks. Nothing was changed.
 type AmbiguousError struct {
 	Name     string
-	Number   bool     // Name is a sequence number, and also the key of the dead letters in IDs
 	Conflict bool     // the dead letters are of one task, but have different payloads
 	IDs      []string // the dead letters with that key
 }
@@ -45,9 +44,6 @@ func (e AmbiguousError) Error() string { return e.Problem() + nothingChanged }
 
 // Problem implements Unselected.
 func (e AmbiguousError) Problem() string {
-	if e.Number {
-		return fmt.Sprintf("%s is a sequence number here, but also the key of dead letter %s", e.Name, someOf(e.IDs))
-	}
 	if e.Conflict {
 		return fmt.Sprintf("the dead letters %s have the key %q, but different payloads", someOf(e.IDs), e.Name)
 	}
@@ -151,30 +147,6 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 		ids = append(ids, idsOf(all)...)
 	}
 	return ids, nil
-}
-
-// CheckNumbers returns an AmbiguousError if one of ids, such as "17", could mean two things: a dead letter's
-// sequence number, or the key of another task that has a dead letter.
-func (o *Operator) CheckNumbers(ctx context.Context, ids []string) error {
-	numbers := slices.DeleteFunc(slices.Clone(ids), func(text string) bool {
-		id, ok := parseID(text)
-		return !ok || id.prefix != "" || id.Check != ""
-	})
-	if len(numbers) == 0 {
-		return nil
-	}
-	found, err := o.byName(ctx, numbers)
-	for _, number := range numbers {
-		others := found[number]
-		if i := slices.IndexFunc(others, func(k keyed) bool { return strings.HasPrefix(k.id, number+"-") }); i >= 0 {
-			own := others[i]
-			others = slices.DeleteFunc(slices.Clone(others), func(k keyed) bool { return k == own || k.claim != "" && k.claim == own.claim })
-		}
-		if len(others) > 0 {
-			return AmbiguousError{Name: number, Number: true, IDs: idsOf(others)}
-		}
-	}
-	return err
 }
 
 func idsOf(all []keyed) (ids []string) {

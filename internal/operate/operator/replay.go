@@ -52,7 +52,7 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 	options.By = o.Name
 	o.warnOfTarget()
 	r := replayRun{Action: a, o: o, options: options, started: startedRuns{seed: maphash.MakeSeed(), runs: map[uint64]int{}}}
-	b := bulkRun{Action: a, o: o, oneRun: options.Asserted || options.NewKey || options.IfNotFound}
+	b := bulkRun{Action: a, o: o}
 	onlyInherited, anyInherited := a.scope().OnlyInherited(options), false
 	b.bulk.Plan = func(letter *Result) (func() error, error) {
 		anyInherited = anyInherited || letter.Inherited

@@ -33,13 +33,11 @@ type Selection struct {
 	Limit  int               // how many dead letters to read from each queue; 0: all
 }
 
-// SelectionError reports that an ID from an operator matches no dead letter, or is a claim id whose dead letters are
-// from several runs. Nothing was changed.
+// SelectionError reports that an ID from an operator matches no dead letter. Nothing was changed.
 type SelectionError struct {
-	ID         string
-	AnotherRun bool // true: ID is a claim id with a dead letter that is not from its last run; false: no match
-	Key        bool // ID was interpreted as a key or claim id
-	Run        int  // the run number that the operator gave with the key; 0: any run
+	ID  string
+	Key bool // ID was interpreted as a key or claim id
+	Run int  // the run number that the operator gave with the key; 0: any run
 }
 
 // Unselected is a SelectionError or an AmbiguousError.
@@ -55,17 +53,14 @@ func (e SelectionError) Error() string { return e.Problem() + nothingChanged }
 
 // Problem returns the error's text without the closing "so nothing was changed". It implements Unselected.
 func (e SelectionError) Problem() string {
-	if e.AnotherRun {
-		return fmt.Sprintf("claim %q has a dead letter of another run than the last", e.ID)
-	}
 	if e.Key {
 		return fmt.Sprintf("no dead letter%s has the key or claim id %q", ofRun(e.Run), e.ID)
 	}
 	return fmt.Sprintf("a dead letter with the ID %q was not found", e.ID)
 }
 
-// Is makes the error match message.ErrNotFound if its ID selects nothing.
-func (e SelectionError) Is(target error) bool { return target == message.ErrNotFound && !e.AnotherRun }
+// Is makes the error match message.ErrNotFound.
+func (e SelectionError) Is(target error) bool { return target == message.ErrNotFound }
 
 // Page returns up to limit matching dead letters. Pass an empty cursor for the first page, and then the result "next"
 // of the previous call. next is empty after the last page. Any page may be short or empty.

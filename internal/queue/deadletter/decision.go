@@ -207,7 +207,7 @@ func (m Message) refusal(o ReplayOptions) error {
 		return m.CheckLookup()
 	case m.Repairs(o):
 		return m.repairRefusal(o)
-	case m.Superseded() && !o.KeepPayload:
+	case m.Superseded():
 		return ErrSuperseded
 	}
 	return m.check(choice{asserted: o.Asserted, newKey: o.NewKey})

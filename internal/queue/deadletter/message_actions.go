@@ -24,7 +24,6 @@ type ReplayOptions struct {
 	IfNotFound  bool          // the worker calls only if the step's lookup finds nothing; excludes the other options
 	NewKey      bool          // call with a new idempotency key
 	Body        []byte        // if set, it replaces the whole body: see Repairable
-	KeepPayload bool          // replay this payload even if an operator has since chosen a repair, and withdraw that
 	By          string        // the operator, for the history of a replay or repair
 	ReplayDelay time.Duration // how long after a failure its last call may still take effect
 }

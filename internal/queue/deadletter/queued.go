@@ -34,16 +34,12 @@ func repairBody(d delivery.Dead) []byte {
 }
 
 // RecordRepair notes in m's claim which body gets the next run (claim/C33). Call it before sending the message that
-// Replay returned, and send that only if it succeeds. It does nothing for a plain replay, unless that overrules a
-// repair (ReplayOptions.KeepPayload).
+// Replay returned, and send that only if it succeeds. It does nothing for a plain replay.
 func (m Message) RecordRepair(ctx context.Context, claims claim.Store, timeout time.Duration, toSend delivery.Dead) error {
 	run, _ := strconv.Atoi(toSend.Text(delivery.PropertyRun))
 	body := repairBody(toSend)
-	switch {
-	case m.Claim == nil, run <= m.Claim.Run, body == nil && !m.Superseded():
+	if m.Claim == nil || run <= m.Claim.Run || body == nil {
 		return nil
-	case body == nil:
-		body = toSend.Body
 	}
 	return (&claim.Manager{Store: claims, Timeout: timeout}).RecordRepair(ctx, m.ClaimID, run, body, m.Claim.SignalCount())
 }

@@ -11,9 +11,8 @@ import (
 
 // Scope is how an operator has selected the Messages of an action.
 type Scope struct {
-	Named         bool // by their IDs
-	Filter        Filter
-	WithDiscarded bool // include the tasks that an operator has discarded
+	Named  bool // by their IDs
+	Filter Filter
 }
 
 // ExcludedError explains why an action on a selection skips a dead letter, which must be selected explicitly.
@@ -60,7 +59,7 @@ func (m Message) unwanted(s Scope, o ReplayOptions) error {
 		return ExcludedError("they expired before a worker ran them, so they are replayed only if selected one by one or by their failure")
 	case m.Inherited && s.Filter.Verdict == "" && !o.Asserted:
 		return ExcludedError("another consumer may have applied them, so their replay needs an assertion")
-	case m.OfDiscardedTask() && !s.WithDiscarded:
+	case m.OfDiscardedTask():
 		return ExcludedError("an operator has discarded a message of their tasks, whose work may have been done in another way, so they are replayed only one by one")
 	case m.RunQueued() && m.Repairs(o):
 		return ExcludedError("their tasks have a queued run, which may have another payload, so they are replayed only one by one")

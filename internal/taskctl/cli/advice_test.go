@@ -14,13 +14,13 @@ func TestFilters_RejectEmptyValue(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("requested %s", r.URL) }))
 	defer server.Close()
 	for line, flags := range map[string]string{
-		"list":                                          "type status",
-		"dead-letters list":                             "type failure cause verdict",
-		"dead-letters replay --all --reason=r":          "type failure verdict since until sequence",
-		"dead-letters discard --all --reason=r":         "type failure verdict since until sequence",
-		"standalone list --queue=q":                     "type failure verdict",
-		"standalone replay --queue=q --all --reason=r":  "type failure verdict",
-		"standalone discard --queue=q --all --reason=r": "type failure verdict",
+		"list":                                            "type status",
+		"dead-letters list":                               "type failure cause verdict",
+		"dead-letters replay --all --reason=r":            "type failure verdict since until sequence",
+		"dead-letters discard --all --reason=r":           "type failure verdict since until sequence",
+		"dead-letters list --queue=q":                     "type failure verdict",
+		"dead-letters replay --queue=q --all --reason=r":  "type failure verdict",
+		"dead-letters discard --queue=q --all --reason=r": "type failure verdict",
 	} {
 		for flag := range strings.FieldsSeq(flags) {
 			args := append(strings.Fields(line), "--"+flag+"=", "--orchestrator-url="+server.URL)

@@ -54,7 +54,7 @@ func TestFindAndGet_ShowNoEffectForAClaimThatOnlyHoldsASignal(t *testing.T) {
 	manager := claim.Manager{Store: s.OpenCosmos("operator").Claims(), Timeout: time.Minute}
 	_, err := manager.Signal(t.Context(), task, journal.Signal{ID: "s", Name: "approval", Value: "true", At: time.Now()})
 	s.Must(err)
-	for _, read := range []string{"find 8 --queue=shop", "get 8 --queue=shop", "standalone claim 8 --queue=shop"} {
+	for _, read := range []string{"find 8 --queue=shop", "get 8 --queue=shop"} {
 		s.expectOnly(t, read, command.ExitOK, "RUNNING", "effect")
 	}
 }

@@ -173,22 +173,16 @@ func (p *binaries) runExample(t *testing.T, e example) {
 
 // testedElsewhere lists the commands that need no example in the manual, with their tests.
 var testedElsewhere = map[string]string{
-	"taskctl handlers validate":  "handlers_test.go",
-	"taskctl handlers render":    "handlers_test.go",
-	"taskctl handlers verify":    "handlers_test.go",
-	"taskctl standalone list":    "standalone_test.go",
-	"taskctl standalone replay":  "standalone_test.go",
-	"taskctl standalone resolve": "standalone_test.go",
-	"taskctl standalone discard": "standalone_test.go",
-	"taskctl standalone claim":   "standalone_test.go",
-	"taskctl standalone show":    "standalone_test.go",
-	"taskctl start":              "start_test.go",
-	"taskctl schedules":          "schedules_test.go",
-	"taskctl console":            "../../../test/e2e",
-	"taskctl smoke":              "smoke_test.go",
-	"taskctl peek":               "../../../test/takeover",
-	"taskctl mark-done":          "../../../test/takeover",
-	"taskctl preflight":          "preflight_test.go",
+	"taskctl handlers validate": "handlers_test.go",
+	"taskctl handlers render":   "handlers_test.go",
+	"taskctl handlers verify":   "handlers_test.go",
+	"taskctl start":             "start_test.go",
+	"taskctl schedules":         "schedules_test.go",
+	"taskctl console":           "../../../test/e2e",
+	"taskctl smoke":             "smoke_test.go",
+	"taskctl peek":              "../../../test/takeover",
+	"taskctl mark-done":         "../../../test/takeover",
+	"taskctl preflight":         "preflight_test.go",
 }
 
 func TestBinaries_EndToEnd(t *testing.T) {

@@ -70,7 +70,7 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 	if err != nil {
 		return err
 	}
-	found, err := a.recordsOfKey(ctx, t.db, op, key, messageType, !t.alias)
+	found, err := a.recordsOfKey(ctx, t.db, op, key, messageType)
 	if list && err == nil {
 		a.noteDeadStarts(ctx, found, func(string) claimSource { return t.claimSource() })
 	}
@@ -95,10 +95,10 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 	return a.printMatches(keyMatches{Messages: foundRecords(ctx, t.db, op.Fleet.Now, found), Complete: true})
 }
 
-// recordsOfKey returns the consumer's claims and receipts that have the given key. If orID is set, it first tries
-// key as a claim id.
-func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *operator.Operator, key, messageType string, orID bool) ([]operator.Found, error) {
-	if orID && message.CheckExecutionID(key) == nil {
+// recordsOfKey returns the consumer's claims and receipts that have the given key. It first tries key as a claim
+// id.
+func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *operator.Operator, key, messageType string) ([]operator.Found, error) {
+	if message.CheckExecutionID(key) == nil {
 		stored, err := db.Claims().Record(key).Read(ctx)
 		if origin := stored.Claim.Origin; err == nil && origin != nil && origin.Consumer == op.ConsumerName() {
 			return []operator.Found{{Claim: &stored}}, nil

@@ -24,7 +24,7 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *operator.Operator, na
 	// two reads, and neither would show it.
 	source := l.claimSource()
 	source.Circumstances = op.Circumstances(ctx)
-	found, err := l.app.recordsOfKey(ctx, l.db, op, name, "", true)
+	found, err := l.app.recordsOfKey(ctx, l.db, op, name, "")
 	switch _, notID := deadletter.ParseID(strings.TrimPrefix(name, operator.RetryPrefix)); {
 	case err == nil && len(found) == 0 && notID == nil:
 		return "if " + name + " is from the ID column, pass it as --sequence " + name + "; " + l.listCommand() + " shows the keys"

@@ -106,11 +106,8 @@ func (l *letters) messageIDs(ctx context.Context, op *operator.Operator, args []
 			return nil, command.Usage(fmt.Errorf("--sequence: %w", err), l.showsIDs())
 		}
 	}
-	switch {
-	case len(args) == 0:
+	if len(args) == 0 {
 		return l.sequences, nil
-	case l.alias:
-		return args, op.CheckNumbers(ctx, args)
 	}
 	ids, err := op.IDsOf(ctx, args, pick)
 	if missing, ok := errors.AsType[operator.SelectionError](err); ok && missing.Run == 0 {
@@ -134,13 +131,8 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		}
 		o.Body = append([]byte{}, body...) // never nil, so that an empty body still replaces the old one
 	}
-	if b.alias && b.run > 0 {
-		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
-	}
 	return b.act(c.Context(), args, operator.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *operator.Operator, a operator.Action) (deadletter.Progress, error) {
-		a.OnePayload = !b.alias && b.filter.Key != "" // as with a key argument, the operator may mean the task or its correction
-		// Scripts for release 0.3.0 may replay a task after a discard or a repair, so "taskctl standalone" only warns.
-		a.WithDiscarded, o.KeepPayload = b.alias, b.alias && len(a.IDs) > 0
+		a.OnePayload = b.filter.Key != "" // as with a key argument, the operator may mean the task or its correction
 		return op.Replay(c.Context(), a, o)
 	})
 }

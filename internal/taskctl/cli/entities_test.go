@@ -18,22 +18,23 @@ import (
 
 func TestForwardedDeadLetters_AreNamed(t *testing.T) {
 	s := startSystem(t, func(c *broker.Config) {
-		c.Queues = append(c.Queues, broker.QueueConfig{Name: "errors"}, broker.QueueConfig{Name: "relay", ForwardTo: "errors"}, broker.QueueConfig{Name: "ordered", RequiresSession: true})
+		c.Queues = append(c.Queues, broker.QueueConfig{Name: "errors"}, broker.QueueConfig{Name: "orders", ForwardDeadLettersTo: "errors"},
+			broker.QueueConfig{Name: "relay", ForwardTo: "errors"}, broker.QueueConfig{Name: "ordered", RequiresSession: true})
 		c.Queues[0].ForwardDeadLettersTo = "errors"
 	}, "")
 	s.setUp(t)
-	got := taskctl(t, s.env, "standalone", "list", "--queue", "tasks")
+	got := taskctl(t, s.env, "dead-letters", "list", "--queue", "orders")
 	if got.code != command.ExitOK || got.errOut != "" {
 		t.Errorf("list: %+v", got)
 	}
-	got = taskctl(t, s.env, "standalone", "list", "--queue", "tasks", "--error-queue", "typo")
+	got = taskctl(t, s.env, "dead-letters", "list", "--queue", "orders", "--error-queue", "typo")
 	if got.code != command.ExitFailed || !strings.Contains(got.errOut, "ForwardDeadLetteredMessagesTo") || !strings.Contains(got.errOut, "--error-queue") || strings.Contains(got.errOut, "permissions") {
 		t.Errorf("list with a wrong destination: %+v", got)
 	}
-	if got := taskctl(t, s.env, "standalone", "list", "--queue", "relay"); got.code != command.ExitFailed || !got.names("ForwardTo") {
+	if got := taskctl(t, s.env, "dead-letters", "list", "--queue", "relay"); got.code != command.ExitFailed || !got.names("ForwardTo") {
 		t.Errorf("list of a queue that forwards its messages: %+v", got)
 	}
-	if got := taskctl(t, s.env, "standalone", "list", "--queue", "ordered"); got.code != command.ExitOK {
+	if got := taskctl(t, s.env, "dead-letters", "list", "--queue", "ordered"); got.code != command.ExitOK {
 		t.Errorf("list of a session queue: %+v", got)
 	}
 	if got := taskctl(t, s.env, "doctor"); got.code != command.ExitOK || !strings.Contains(got.out, "ForwardDeadLetteredMessagesTo") {

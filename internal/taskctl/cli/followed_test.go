@@ -83,7 +83,7 @@ func TestNoDeadLetter_ShowsHowToPassAPrintedID(t *testing.T) {
 	id := regexp.MustCompile(`(?m)^1-[0-9a-f]{4}`).FindString(taskctl(t, s.env, "dead-letters", "list", "--queue=shop").out)
 	s.expectOnly(t, "dead-letters show --queue=shop "+id, command.ExitFailed, "--sequence "+id, "changed")
 	s.expectOnly(t, "dead-letters show --queue=shop --sequence=9", command.ExitFailed, `"9"`, "changed")
-	s.expectOnly(t, "standalone show --queue=shop 9", command.ExitFailed, `"9" | taskctl dead-letters list --queue shop`, "changed")
+	s.expectOnly(t, "dead-letters show --queue=shop 9", command.ExitFailed, `"9" | taskctl dead-letters list --queue shop`, "changed")
 	s.expectOnly(t, "resolve --queue=shop --result-ref=r --reason=r "+id, command.ExitFailed, "changed | --sequence "+id)
 	s.expectOnly(t, "resolve --queue=shop --result-ref=r --reason=r --sequence "+id, command.ExitOK, "resolved")
 }
@@ -211,7 +211,6 @@ func TestFindAndGet_DescribeAHealthyWait(t *testing.T) {
 
 	s.expectOnly(t, "find waits --queue=shop", command.ExitOK, `partial & the wait for signal "approval"`)
 	s.expectOnly(t, "get waits --queue=shop", command.ExitOK, "effect & applied", "partial")
-	s.expectOnly(t, "standalone claim waits --queue=shop", command.ExitOK, "effect & applied", "partial")
 	s.expectOnly(t, "find retries --queue=shop", command.ExitOK, "partial & retrying")
 	s.Hub.Jump(11 * time.Minute)
 	s.expectOnly(t, "find waits --queue=shop", command.ExitOK, `the wait for signal "approval" & over`)

@@ -10,8 +10,8 @@ import (
 
 func TestHelp_GroupsCommandsAndListsConnectionFlagsOnce(t *testing.T) {
 	root := taskctl(t, nil, "--help")
-	if !strings.Contains(root.out, (&app{}).root().Groups()[0].Title) || strings.Contains(root.out, "standalone") {
-		t.Errorf("want groups, and no alias:\n%s", root.out)
+	if !strings.Contains(root.out, (&app{}).root().Groups()[0].Title) {
+		t.Errorf("want groups:\n%s", root.out)
 	}
 	if got := taskctl(t, nil, "handlers", "validate", "--help"); !strings.Contains(got.out, "--file") {
 		t.Errorf("want the flags of the parent:\n%s", got.out)

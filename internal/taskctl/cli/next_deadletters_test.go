@@ -143,13 +143,12 @@ func TestNext_OffersADeadLetterThatRemainsAfterADiscard(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
 	s.expectOnly(t, "dead-letters discard --sequence=1 --queue=shop --reason=r", command.ExitOK, "discarded")
-	for _, read := range []string{"find rejected", "get rejected", "dead-letters show rejected", "dead-letters list", "standalone replay --all --dry-run"} {
+	for _, read := range []string{"find rejected", "get rejected", "dead-letters show rejected", "dead-letters list", "dead-letters replay --sequence=2 --dry-run"} {
 		s.expectOnly(t, read+" --queue=shop", command.ExitOK, deadletter.WhyDiscarded)
 	}
 	runCases(t, s.env, []commandCase{
 		{"dead-letters replay --all --queue=shop --reason=r", command.ExitOK, "skipped 1 & discarded"},
 		{"dead-letters replay --failure=DownstreamRejected --queue=shop --reason=r", command.ExitOK, "skipped 1 & discarded"},
-		{"standalone replay --all --queue=shop --dry-run", command.ExitOK, "#2 & DownstreamRejected & would be replayed"},
 		{"find rejected", command.ExitOK, "taskctl cancel rejected --queue shop"},
 	})
 	s.expectOnly(t, advised(t, s, "find rejected", "dead-letters replay rejected"), command.ExitOK, "replayed")
@@ -176,15 +175,15 @@ func TestNext_OffersOnlyARepairAfterALostRepair(t *testing.T) {
 	s.expectOnly(t, replay+` --payload={"id":"rejected"}`, command.ExitOK, "replayed")
 }
 
-func TestStandalone_ReplaysAnOldPayloadOnlyByID(t *testing.T) {
+func TestReplay_RunsAnOldPayloadOnlyAsARepair(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"rejected"}`, `ship {"id":"rejected"}`)
-	const replay = "standalone replay --queue=shop --reason=r "
-	s.expectOnly(t, replay+`1 --payload={"id":"rejected","n":2}`, command.ExitOK, "replayed")
+	const replay = "dead-letters replay --queue=shop --reason=r "
+	s.expectOnly(t, replay+`--sequence=1 --payload={"id":"rejected","n":2}`, command.ExitOK, "replayed")
 	s.expectOnly(t, "dead-letters list --queue=shop --output=json", command.ExitOK, `"why": & repair`)
 	s.expectOnly(t, replay+"--all", command.ExitOK, "skipped 1 & repair", "DownstreamRejected & replayed")
-	s.expectOnly(t, replay+"2 --dry-run", command.ExitOK, "#2 & repair")
-	s.expectOnly(t, replay+"2", command.ExitOK, "DownstreamRejected & replayed")
+	s.expectOnly(t, replay+"--sequence=2", command.ExitFailed, "#2 & rejected & repair")
+	s.expectOnly(t, replay+`--sequence=2 --payload={"id":"rejected"}`, command.ExitOK, "DownstreamRejected & replayed")
 }
 
 func TestNext_PointsToADeadLetteredReplay(t *testing.T) {

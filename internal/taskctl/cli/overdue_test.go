@@ -30,23 +30,23 @@ func TestOverdue_ListAndFind(t *testing.T) {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
-	unlisted("standalone list --queue=shop --output=json")
+	unlisted("dead-letters list --queue=shop --output=json")
 	unlisted("find 7101")
 
 	s.Hub.Jump(20 * time.Minute)
-	s.expect(t, "standalone list --queue=shop", command.ExitOK, "7101 & RUNNING & "+id, resendAdvice)
-	s.expect(t, "standalone list --queue=shop --key=7101 --output=json", command.ExitOK, `"deadLetters": [],`, `"overdue": [`, `"key": "7101"`, id)
+	s.expect(t, "dead-letters list --queue=shop", command.ExitOK, "7101 & RUNNING & "+id, resendAdvice)
+	s.expect(t, "dead-letters list --queue=shop --key=7101 --output=json", command.ExitOK, `"deadLetters": [],`, `"overdue": [`, `"key": "7101"`, id)
 	s.expect(t, "find 7101", command.ExitOK, "overdue", resendAdvice)
 	s.expect(t, "find 7101 --output=json", command.ExitOK, `"overdueSince"`)
-	unlisted("standalone list --queue=shop --key=7102")
-	unlisted("standalone list --queue=shop --verdict=safe")
+	unlisted("dead-letters list --queue=shop --key=7102")
+	unlisted("dead-letters list --queue=shop --verdict=safe")
 
-	unlisted("standalone discard --queue=shop --all --reason=cleanup")
-	s.expect(t, "standalone discard --queue=shop --key=7101 --dry-run", command.ExitOK, id+" & would be discarded")
-	s.expect(t, "standalone list --queue=shop", command.ExitOK, "7101 & "+id)
-	s.expect(t, "standalone discard --queue=shop --key=7101 --reason=shipped", command.ExitOK, "7101 & discarded")
+	unlisted("dead-letters discard --queue=shop --all --reason=cleanup")
+	s.expect(t, "dead-letters discard --queue=shop --key=7101 --dry-run", command.ExitOK, id+" & would be discarded")
+	s.expect(t, "dead-letters list --queue=shop", command.ExitOK, "7101 & "+id)
+	s.expect(t, "dead-letters discard --queue=shop --key=7101 --reason=shipped", command.ExitOK, "7101 & discarded")
 	s.Hub.Jump(20 * time.Minute)
-	unlisted("standalone list --queue=shop")
+	unlisted("dead-letters list --queue=shop")
 	unlisted("find 7101")
 
 	id = decoder.ClaimID("shop", "", "7103")
@@ -55,20 +55,20 @@ func TestOverdue_ListAndFind(t *testing.T) {
 		Journal: journal.Journal{Failure: &journal.Failure{Reason: "DownstreamRejected", Description: strings.Repeat("long ", 50)}},
 	})
 	s.Must(err)
-	unlisted("standalone list --queue=shop")
+	unlisted("dead-letters list --queue=shop")
 	s.expect(t, "dead-letters discard --queue=shop --key=7103 --reason=early", command.ExitOK, "overdue & 15 minutes")
 	s.Hub.Jump(20 * time.Minute)
 	s.expect(t, "dead-letters replay --queue=shop --reason=r "+id, command.ExitFailed, resendAdvice)
-	s.expect(t, "standalone list --queue=shop", command.ExitOK, "7103 & FAILED", "taskctl cancel KEY --queue shop")
-	s.expect(t, "standalone list --queue=shop --output=json", command.ExitOK, `"key": "7103"`, `"status": "FAILED"`)
+	s.expect(t, "dead-letters list --queue=shop", command.ExitOK, "7103 & FAILED", "taskctl cancel KEY --queue shop")
+	s.expect(t, "dead-letters list --queue=shop --output=json", command.ExitOK, `"key": "7103"`, `"status": "FAILED"`)
 	// A FAILED claim is overdue only if its dead letter is missing. With JSON output, find reads no dead letters, so it
 	// cannot know that.
 	unlisted("find 7103 --output=json")
-	got := taskctl(t, s.env, "standalone", "discard", "--queue=shop", "--key=7103", "--reason=refunded")
+	got := taskctl(t, s.env, "dead-letters", "discard", "--queue=shop", "--key=7103", "--reason=refunded")
 	if got.code != command.ExitOK || !got.names("7103 & discarded | cancel 7103") || strings.Count(got.errOut, "warning") > 1 {
 		t.Errorf("discard: %+v", got)
 	}
 	s.Hub.Jump(20 * time.Minute)
-	unlisted("standalone list --queue=shop")
+	unlisted("dead-letters list --queue=shop")
 	s.expect(t, "find 7103", command.ExitOK, "FAILED", "discarded")
 }

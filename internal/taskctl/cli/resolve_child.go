@@ -13,7 +13,7 @@ import (
 
 // resolveChild resolves the child that args name, unless its dead letter can do that. handled is false if it has done nothing.
 func (l *letters) resolveChild(ctx context.Context, args []string, r claim.ResolveRequest) (handled bool, _ error) {
-	if len(args) == 0 || l.alias {
+	if len(args) == 0 {
 		return false, nil
 	}
 	db, err := l.app.OpenStore()

@@ -114,7 +114,7 @@ see "taskctl help connection" for any other.
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(a.version(), a.standalone(), connectionHelp())
+	root.AddCommand(a.version(), connectionHelp())
 	root.SetHelpFunc(printHelp)
 	return root
 }

@@ -145,33 +145,38 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	run := func(steps []step) {
 		t.Helper()
 		for _, step := range steps {
-			got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
+			words := strings.Fields(step.command)
+			name := []string{"dead-letters", words[0]}
+			if words[0] == "get" || words[0] == "resolve" {
+				name = name[1:]
+			}
+			got := taskctl(t, s.env, slices.Concat(name, source, words[1:])...)
 			if got.code != step.code || !got.names(step.want) {
 				t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
 			}
 		}
 	}
 	for filter, other := range map[string]string{"--key=rejected": "#2", "--type=shpi": "#1"} {
-		s.expectOnly(t, "standalone list "+filter+" "+strings.Join(source, " "), command.ExitOK, "", other)
+		s.expectOnly(t, "dead-letters list "+filter+" "+strings.Join(source, " "), command.ExitOK, "", other)
 	}
 	run([]step{
 		{"list", command.ExitOK, `#1 & rejected & ship & DownstreamRejected & safe & no such address & {"id":"rejected"} | #2 & lost & OutcomeUnknown & outcome unknown`},
 		{"list --key=rejected", command.ExitOK, "#1 & rejected"},
 		{"discard --key=reject --reason=r", command.ExitOK, "warning: & dead letter"},
 		{"list --type=shpi", command.ExitOK, "#7 & shpi & UnknownTaskType & inert"},
-		{"show 2", command.ExitOK, "outcome unknown"},
-		{"show 2", command.ExitOK, `{"id":"lost"}`},
-		{"show 2 --body", command.ExitOK, `{"id":"lost"}`},
-		{"show 2 -o json", command.ExitOK, `"body": "{\"id\":\"lost\"}"`},
-		{"show 99", command.ExitFailed, `"99"`},
+		{"show --sequence=2", command.ExitOK, "outcome unknown"},
+		{"show --sequence=2", command.ExitOK, `{"id":"lost"}`},
+		{"show --sequence=2 --body", command.ExitOK, `{"id":"lost"}`},
+		{"show --sequence=2 -o json", command.ExitOK, `"body": "{\"id\":\"lost\"}"`},
+		{"show --sequence=99", command.ExitFailed, `"99"`},
 		{"list --subscription=typo", command.ExitFailed, "--topic & --subscription"},
 		{"list --retry-queue=typo", command.ExitFailed, "--retry-queue"},
 		{"list --topic= --subscription= --queue=typo", command.ExitFailed, `"typo" | --queue`},
 		{"discard --all --from=2 --limit=3 --reason=r", command.ExitOK, "skipped 3 & outcome unknown"},
 		{"discard --type=ship --dry-run", command.ExitOK, "skipped 3 & outcome unknown"},
 		{"discard --failure=OutcomeUnknown --dry-run", command.ExitOK, "#2 & would be discarded"},
-		{"discard 2 --dry-run", command.ExitOK, "#2 & would be discarded"},
-		{"replay 2 --dry-run --assert-not-applied --replay-settle=0s", command.ExitOK, "warning: & --replay-settle 0s"},
+		{"discard --sequence=2 --dry-run", command.ExitOK, "#2 & would be discarded"},
+		{"replay --sequence=2 --dry-run --assert-not-applied --replay-settle=0s", command.ExitOK, "warning: & --replay-settle 0s"},
 		{"list --limit=2", command.ExitOK, "--from 3"},
 		{"replay --all --reason=r --retry-queue=", command.ExitUsage, operator.ErrNoTarget.Error()},
 		{"replay --all --reason=r --assert-not-applied", command.ExitUsage, "--assert-not-applied & --all"},
@@ -182,25 +187,25 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"discard --type=other --reason=r", command.ExitOK, "warning: & dead letter"},
 		{"discard --all --failure= --reason=r", command.ExitUsage, "--failure & empty"},
 		{"discard --all", command.ExitUsage, "--reason"},
-		{"discard 1 99 --reason=r", command.ExitFailed, `"99"`},
+		{"discard --sequence=1,99 --reason=r", command.ExitFailed, `"99"`},
 		{"discard --all --dry-run --reason=r", command.ExitOK, "would be discarded"},
 		{"replay --all --reason=r --failure=InvalidMessage", command.ExitOK, "skipped 1 & inert"},
 		{"replay --all --reason=r", command.ExitOK, "#1 & replayed"},
-		{"replay 2 --reason=r", command.ExitFailed, "#2 & rejected & succeeded"},
-		{"replay 2 --reason=r --assert-not-applied", command.ExitFailed, mayTakeEffect},
-		{"replay 2 --reason=r --assert-not-applied --new-key", command.ExitFailed, "#2 & rejected & --new-key"},
-		{"resolve 5 --reason=r --result-ref=x", command.ExitFailed, "#5 & rejected & payload"},
-		{"replay 2 --reason=r --assert-not-applied --replay-settle=0s", command.ExitOK, "replayed"},
-		{"resolve 3 --reason=r --result-ref=shipment/42", command.ExitOK, "resolved"},
-		{"claim landed --message-type=ship", command.ExitOK, "shipment/42"},
-		{"claim landed --message-type=other", command.ExitFailed, `"other" | --message-type & -type-from`},
-		{"claim 13 --consumer=orders", command.ExitOK, "polling & the operation is running"},
-		{"claim 12 --consumer=orders --message-type=ship", command.ExitOK, "warning: & --message-type"},
-		{"claim 12 --consumer=orders --message-type=other", command.ExitFailed, errNoClaim.Error()},
-		{"claim landed", command.ExitOK, "shipment/42"},
-		{"claim unsent", command.ExitFailed, errNoClaim.Error()},
-		{"replay 4 --reason=r --assert-not-applied", command.ExitFailed, "COMPLETED"},
-		{"resolve 6 --reason=r --result-ref=x", command.ExitFailed, "#6 & FAILED & claim"},
+		{"replay --sequence=2 --reason=r", command.ExitFailed, "#2 & rejected & succeeded"},
+		{"replay --sequence=2 --reason=r --assert-not-applied", command.ExitFailed, mayTakeEffect},
+		{"replay --sequence=2 --reason=r --assert-not-applied --new-key", command.ExitFailed, "#2 & rejected & --new-key"},
+		{"resolve --sequence=5 --reason=r --result-ref=x", command.ExitFailed, "#5 & rejected & payload"},
+		{"replay --sequence=2 --reason=r --assert-not-applied --replay-settle=0s", command.ExitOK, "replayed"},
+		{"resolve --sequence=3 --reason=r --result-ref=shipment/42", command.ExitOK, "resolved"},
+		{"get landed --message-type=ship", command.ExitOK, "shipment/42"},
+		{"get landed --message-type=other", command.ExitFailed, `"other" | --message-type & -type-from`},
+		{"get 13 --consumer=orders", command.ExitOK, "polling & the operation is running"},
+		{"get 12 --consumer=orders --message-type=ship", command.ExitOK, "warning: & --message-type"},
+		{"get 12 --consumer=orders --message-type=other", command.ExitFailed, errNoClaim.Error()},
+		{"get landed", command.ExitOK, "shipment/42"},
+		{"get unsent", command.ExitFailed, errNoClaim.Error()},
+		{"replay --sequence=4 --reason=r --assert-not-applied", command.ExitFailed, "COMPLETED"},
+		{"resolve --sequence=6 --reason=r --result-ref=x", command.ExitFailed, "#6 & FAILED & claim"},
 		{"discard --all --reason=r", command.ExitOK, "#6 & InvalidMessage & discarded"},
 		{"list -o json", command.ExitOK, `"deadLetters": []`},
 	})
@@ -211,7 +216,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 
 	check(topic.Send(ctx, message.Message{ID: "order", Subject: "order", Body: []byte(`{"id":"order"}`)}))
 	await(8, "shop/subscriptions/shipping")
-	const resolve = "resolve 8 --reason=r --result-ref=ch_1 "
+	const resolve = "resolve --sequence=8 --reason=r --result-ref=ch_1 "
 	run([]step{
 		{"list", command.ExitOK, "outcome unknown & charge & no response"},
 		{resolve + "--value={id", command.ExitUsage, "--value & JSON"},
@@ -233,7 +238,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	// completion.
 	check(topic.Send(ctx, message.Message{ID: "by-hand", Subject: "order", Body: []byte(`{"id":"by-hand"}`)}))
 	await(9, "shop/subscriptions/shipping")
-	run([]step{{"resolve 9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", command.ExitOK, "resolved"}})
+	run([]step{{"resolve --sequence=9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", command.ExitOK, "resolved"}})
 	await(4, "retry")
 	if len(order.shipped) > 0 {
 		t.Errorf("a completed task ran a step: %s", <-order.shipped)
@@ -260,11 +265,11 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	run([]step{
 		{"list", command.ExitOK, "HandlerChanged & run 2"},
 		{"replay --all --dry-run", command.ExitOK, "skipped 1 & handler changed"},
-		{"replay 10 --reason=r --retry-queue=closed", command.ExitUnreachable, "Active"},
-		{"replay 10 --reason=r --retry-queue=ordered", command.ExitFailed, "sessions"},
+		{"replay --sequence=10 --reason=r --retry-queue=closed", command.ExitUnreachable, "Active"},
+		{"replay --sequence=10 --reason=r --retry-queue=ordered", command.ExitFailed, "sessions"},
 		{"replay --failure=HandlerChanged --dry-run", command.ExitOK, "#10 & would be replayed"},
-		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", command.ExitFailed, "#10 & run 1"},
-		{"replay " + changed + " --reason=r --new-key", command.ExitFailed, "run | --sequence"},
+		{"replay --sequence=10 --reason=r --assert-not-applied --replay-settle=0s", command.ExitFailed, "#10 & run 1"},
+		{"replay " + changed + " --reason=r --new-key", command.ExitFailed, "#10 & rejected & run 1 & run 2"},
 	})
 
 	// A dead letter that is too large to resend stays in the queue, and does not stop the replay of the next one.
@@ -275,8 +280,8 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	run([]step{
 		{"replay --all --reason=r --retry-queue=closed", command.ExitUnreachable, "stopped & #12"},
 		{"replay --all --reason=r", command.ExitFailed, "#11 & rejected & larger | #12 & replayed"},
-		{"replay 12 --reason=r", command.ExitFailed, `"12"`},
-		{"resolve 11 --all --reason=r --result-ref=x --events-topic=task-events", command.ExitOK, "warning: & event & #11"},
+		{"replay --sequence=12 --reason=r", command.ExitFailed, `"12"`},
+		{"resolve --sequence=11 --all --reason=r --result-ref=x --events-topic=task-events", command.ExitOK, "warning: & event & #11"},
 	})
 	await(5, "retry")
 	if n := ship.effects.Load(); n != 3 {
@@ -289,13 +294,13 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	ship.seen.Store(repaired, true)
 	run([]step{
 		{"replay --all --reason=r --payload={}", command.ExitUsage, "--payload & one"},
-		{"replay 13 --reason=r --payload=", command.ExitFailed, "#13 & rejected & JSON"},
-		{"replay 13 --reason=r --payload=@missing.json", command.ExitUsage, "missing.json"},
-		{"replay 13 --reason=r --assert-not-applied --payload=" + repaired, command.ExitFailed, "#13 & assertion"},
-		{"replay 13 --reason=address --payload=" + repaired, command.ExitOK, "replayed"},
+		{"replay --sequence=13 --reason=r --payload=", command.ExitFailed, "#13 & rejected & JSON"},
+		{"replay --sequence=13 --reason=r --payload=@missing.json", command.ExitUsage, "missing.json"},
+		{"replay --sequence=13 --reason=r --assert-not-applied --payload=" + repaired, command.ExitFailed, "#13 & assertion"},
+		{"replay --sequence=13 --reason=address --payload=" + repaired, command.ExitOK, "replayed"},
 	})
 	await(6, "retry")
-	run([]step{{"claim wrong --message-type=ship", command.ExitOK, `repaired & address | before & {"id":"wrong","to":"rejected"} | after & ` + repaired}})
+	run([]step{{"get wrong --message-type=ship", command.ExitOK, `repaired & address | before & {"id":"wrong","to":"rejected"} | after & ` + repaired}})
 	if n := ship.effects.Load(); n != 4 {
 		t.Errorf("%d effects after the repair, want 4", n)
 	}

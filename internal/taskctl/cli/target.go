@@ -37,7 +37,6 @@ Otherwise it uses the orchestrator.`
 // subscription.
 type target struct {
 	app        *app
-	alias      bool // the command is a subcommand of "taskctl standalone"
 	isExisting bool
 	changed    func(flag string) bool
 	source     decoder.Source
@@ -91,9 +90,6 @@ func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command 
 // not count, because it may be set for other commands.
 func (t *target) existing(ctx context.Context) (bool, error) {
 	switch {
-	case t.alias:
-		t.source.Queue = t.app.Queue // may be empty, because --consumer alone is enough to read a claim
-		return true, nil
 	case !t.changed("queue") && !t.changed("topic") && !t.changed("subscription"):
 		return false, nil
 	case !t.changed("queue"):
@@ -328,8 +324,6 @@ func (t *target) explain(err error) error {
 		return command.Usage(fmt.Errorf("--assert-not-applied with --all or filters: %w", err), "check each message in the downstream, and pass its ID as --sequence: see "+t.listCommand())
 	case errors.Is(err, operator.ErrBulkRepair):
 		return command.Usage(errors.New("--payload applies to one dead letter"), "pass one ID as --sequence: see "+t.listCommand())
-	case isSelection && selection.AnotherRun:
-		return command.Failed(err, "check the downstream for the last run, and pass its ID as --sequence: see "+t.listCommand())
 	case ambiguous.Conflict:
 		return command.Failed(err, "pass the one that you mean as --sequence ID; the later payload has the reason IdempotencyKeyReused in "+t.listCommand())
 	case isAmbiguous:

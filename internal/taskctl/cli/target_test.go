@@ -105,8 +105,7 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters discard --key=3 --dry-run" + shop, command.ExitOK, "#3 & IdempotencyKeyReused & would be discarded"},
 		{"dead-letters discard " + decoder.ClaimID("shop", "ship", "3") + " --dry-run" + shop, command.ExitOK, "#3 & IdempotencyKeyReused & would be discarded"},
 		{"resolve both" + resolve + shop, command.ExitFailed, `#5 & #6 & "both"`},
-		{"standalone resolve 2" + resolve + shop, command.ExitFailed, "2 & key & #1"},
-		{"standalone show 7" + shop, command.ExitOK, "#7 | key & 7"},
+		{"dead-letters show --sequence=7" + shop, command.ExitOK, "#7 | key & 7"},
 		{"resolve 2" + resolve + shop, command.ExitOK, "#1 & 2 & resolved"},
 		{"get 2" + shop, command.ExitOK, "COMPLETED"},
 		{"get 3" + shop, command.ExitOK, "FAILED"},
@@ -118,7 +117,6 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 	}
 	runCases(t, s.env, []commandCase{
 		{"dead-letters list --from=" + other + shop, command.ExitFailed, anotherMessage + " & 2"},
-		{"standalone resolve " + other + resolve + shop, command.ExitFailed, anotherMessage + " & 2"},
 		{"resolve --sequence=" + other + resolve + shop, command.ExitFailed, anotherMessage + " & 2"},
 		{"resolve --sequence=" + listed + resolve + shop, command.ExitOK, "#2 & 3 & resolved"},
 		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, "COMPLETED & discard"},

@@ -81,10 +81,10 @@ func TestWorkers_WithAndWithoutAnOrchestrator(t *testing.T) {
 	}
 	s.expect(t, "workers", command.ExitOK, "w1 & live & UpgradeRequired & v1 & 0123456789ab & .body.id & ship & balances", "w1 & ship & taskctl upgrade")
 
-	s.expect(t, "standalone claim --queue orders 1", command.ExitFailed, errNoClaim.Error()+` & "shop"`)
+	s.expect(t, "get --queue orders 1", command.ExitFailed, errNoClaim.Error()+` & "shop"`)
 	s.register("w2", registry.Setup{Queue: "orders", Format: "json", Consumer: "other"})
-	s.expect(t, "standalone list --queue orders", command.ExitUsage, `"shop" & w1`, `"other" & w2`, "--consumer")
-	s.expect(t, "standalone claim --queue orders --consumer mine 1", command.ExitFailed, errNoClaim.Error()+` & "mine"`)
+	s.expect(t, "dead-letters list --queue orders", command.ExitUsage, `"shop" & w1`, `"other" & w2`, "--consumer")
+	s.expect(t, "get --queue orders --consumer mine 1", command.ExitFailed, errNoClaim.Error()+` & "mine"`)
 }
 
 func TestWorkers_ShowsAStallAndItsCause(t *testing.T) {
@@ -163,7 +163,7 @@ func TestStandalone_AdviceForTheProjectorAppliesItsDeadLetters(t *testing.T) {
 	}
 	const (
 		subscription = inventory.Topic + "/subscriptions/" + inventory.Subscription
-		replay       = "standalone replay --topic reservations --subscription inventory --all --reason counted"
+		replay       = "dead-letters replay --topic reservations --subscription inventory --all --reason counted"
 	)
 	s.expect(t, replay+" --retry-queue tasks --dry-run", command.ExitOK, `warning: & "tasks"`)
 
