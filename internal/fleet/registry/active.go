@@ -20,7 +20,6 @@ const (
 	ActivityRunning  = "running"  // the worker is live, or was killed recently
 	ActivityDraining = "draining" // the worker has stopped receiving, and has not recorded its exit
 	ActivityExited   = "exited"   // the worker has exited or stopped renewing, but a write may still be in flight
-	ActivityJoined   = "joined"   // a 0.3.0 worker may have erased a draining worker's registration; see Record.Active
 	ActivityLeased   = "leased"   // a claim whose lease has not expired
 )
 
@@ -34,9 +33,8 @@ type Activity struct {
 }
 
 // quietAt returns the time after which the worker can have no call or write in flight, unless it renews its
-// registration. A worker that has not recorded its exit is assumed to run for LiveFor after it was last seen. That also
-// covers release 0.3.0, which never records an exit: the platform kills a draining worker after two minutes, and
-// LiveFor is longer.
+// registration. A worker that has not recorded its exit is assumed to run for LiveFor after it was last seen. The platform
+// kills a draining worker after two minutes, and LiveFor is longer.
 func (w Worker) quietAt() time.Time {
 	end := w.LastSeen
 	if !w.Exited {
@@ -46,19 +44,12 @@ func (w Worker) quietAt() time.Time {
 }
 
 // Active returns the workers of a source that may have a call or a write in flight. An empty source selects all.
-//
-// When a worker of release 0.3.0 starts, it erases the registrations of all draining workers, even those of other
-// sources. So Active also lists a 0.3.0 worker of another source, as ActivityJoined, for as long as a worker that it
-// erased could still be active.
 func (r Record) Active(source string, now time.Time) (active []Activity) {
 	for _, w := range r.Workers {
 		a := Activity{State: ActivityExited, Worker: w.ID, Source: r.Setups[w.Setup].Source(), Until: w.quietAt()}
 		switch {
 		case source != "" && a.Source != "" && !strings.EqualFold(a.Source, source):
-			if w.MaxFormat != 0 {
-				continue
-			}
-			a.State, a.Until = ActivityJoined, Worker{LastSeen: w.StartedAt}.quietAt()
+			continue
 		case w.Live(now):
 			a.State = ActivityRunning
 		case w.Stopped && !w.Exited:

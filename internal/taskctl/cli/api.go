@@ -145,25 +145,11 @@ var adviceByKind = map[api.Problem]string{
 	api.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 
-// unknownToOrchestrator reports whether the request has a route, parameter or field that the orchestrator does not
-// know. Earlier releases report that only in the text of the response's detail field.
-func (r rejection) unknownToOrchestrator() bool {
-	switch detail := r.response.Detail; r.kind() {
-	case api.NoSuchResource:
-		return strings.HasPrefix(detail, "no such resource:")
-	case api.InvalidRequest:
-		return strings.HasPrefix(detail, `unknown parameter "`) || strings.HasPrefix(detail, "the body is not ") && strings.Contains(detail, `: unknown field "`)
-	}
-	return false
-}
-
 func (r rejection) withAdvice(endpoint string) error {
 	advice, known := adviceByKind[r.kind()]
 	switch {
 	case r.kind() == "":
 		advice = "correct --orchestrator-url: is " + endpoint + " the orchestrator?"
-	case r.unknownToOrchestrator():
-		advice = "upgrade the orchestrator: it is older than this taskctl, and lacks this command or one of its flags"
 	case fixAdvice(r.response.Fix) != "":
 		advice = fixAdvice(r.response.Fix)
 	case !known:

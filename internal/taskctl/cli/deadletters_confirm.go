@@ -82,12 +82,9 @@ func (l *letters) confirmTasks(c *cobra.Command, request client.BulkRequest, pos
 		if r.Result == string(deadletter.Done) && !yes && deadletter.NeedsConfirmation(r.Effect) {
 			r.Result, r.Detail = string(deadletter.Skipped), operator.ErrUnconfirmed.Error()
 		}
-		switch {
-		case r.ID == "": // an orchestrator of an earlier release reports neither IDs nor effects
-			return []client.BulkRequest{request}, nil, nil
-		case r.Result == string(deadletter.Done):
+		if r.Result == string(deadletter.Done) {
 			ids = append(ids, r.ID)
-		default:
+		} else {
 			skipped = append(skipped, r)
 		}
 	}

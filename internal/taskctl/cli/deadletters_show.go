@@ -83,12 +83,12 @@ func (l *letters) showTask(ctx context.Context, args []string, bodyOnly bool) er
 	}
 	switch {
 	case bodyOnly && v.Payload == nil:
-		return command.Failed(fmt.Errorf("no execution has the payload of dead letter %s", shownID(d.ID, d.Sequence)), "omit --body to see its start, or peek at the message in the Azure portal")
+		return command.Failed(fmt.Errorf("no execution has the payload of dead letter %s", plain(d.ID)), "omit --body to see its start, or peek at the message in the Azure portal")
 	case bodyOnly:
 		return l.app.writeBody(v.Payload)
 	}
 	return l.app.Print(v, nil, [][]string{
-		{"id", shownID(d.ID, d.Sequence)}, {"key", plain(d.Key)}, {"type", plain(d.Type)}, {"execution", plain(d.ExecutionID)}, {"run", formatRun(d.Run)},
+		{"id", plain(d.ID)}, {"key", plain(d.Key)}, {"type", plain(d.Type)}, {"execution", plain(d.ExecutionID)}, {"run", formatRun(d.Run)},
 		{"failure", plain(d.Reason + detail(d.Description))}, {"verdict", plain(d.Verdict + detail(d.Why))}, {"effect", plain(cmp.Or(d.Effect, "-"))},
 		{"enqueued", formatTime(d.EnqueuedAt)}, {"payload", plain(cmp.Or(string(v.Payload), d.Preview))},
 	})

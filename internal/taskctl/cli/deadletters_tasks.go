@@ -17,12 +17,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// shownID returns the ID of a dead letter for a table. An orchestrator of an earlier release returns no ID, so it
-// falls back to the sequence number.
-func shownID(id string, sequence int64) string {
-	return cmp.Or(plain(id), strconv.FormatInt(sequence, 10))
-}
-
 // listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If
 // causes is true, it groups them by cause.
 func (l *letters) listTasks(c *cobra.Command, causes bool) (err error) {
@@ -86,7 +80,7 @@ func deadLetterRow(d client.DeadLetter, paint func(colour, text string) string) 
 		colour = command.Red
 	}
 	return []string{
-		shownID(d.ID, d.Sequence), plain(d.ExecutionID), plain(d.Type), formatRun(d.Run), plain(d.Reason), paint(colour, plain(d.Verdict)),
+		plain(d.ID), plain(d.ExecutionID), plain(d.Type), formatRun(d.Run), plain(d.Reason), paint(colour, plain(d.Verdict)),
 		plain(cmp.Or(d.Effect, "-")), plain(d.Why), truncate(plain(d.Description), 160), truncate(plain(d.Preview), maxShownPreview),
 	}
 }
@@ -233,7 +227,7 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 			outcome = done
 			affected.add(cmp.Or(r.Key, r.ExecutionID), r.Effect)
 		}
-		return out.add(r, []string{shownID(r.ID, r.Sequence), plain(r.ExecutionID), plain(r.Verdict), plain(cmp.Or(r.Effect, "-")), plain(outcome), plain(r.Detail)})
+		return out.add(r, []string{plain(r.ID), plain(r.ExecutionID), plain(r.Verdict), plain(cmp.Or(r.Effect, "-")), plain(outcome), plain(r.Detail)})
 	}
 	for i := 0; err == nil && i < len(skipped); i++ {
 		err = report(skipped[i], counts)

@@ -26,7 +26,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		tooEarly = `{"status":"FAILED","replay":{"verdict":"outcome unknown","notBefore":"2999-01-01T00:00:00Z"}}`
 		stored   = `{"status":"FAILED","replay":{"verdict":"rejection stored","why":"the rejection is stored"}}`
 		mixed    = `{"status":"FAILED","deadLetters":[{"executionId":"a","verdict":"safe"},{"verdict":"inert"},{"verdict":"outcome unknown"}]}`
-		letters  = `{"deadLetters":[{"sequence":1,"type":"a","reason":"X"},{"sequence":2,"type":"b","reason":"Y","description":"HTTP 400"}]}`
+		letters  = `{"deadLetters":[{"id":"1-00aa","sequence":1,"type":"a","reason":"X"},{"id":"2-00aa","sequence":2,"type":"b","reason":"Y","description":"HTTP 400"}]}`
 
 		storedError = `{"status":"FAILED","replay":{"verdict":"outcome unknown","newKeyIfAsserted":true}}`
 	)
@@ -65,7 +65,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 	}
 	env, _ := stubAPI(t, http.StatusOK, "application/json", letters)
 	for _, filter := range []string{"--type=b", "--failure=Y"} {
-		if got := taskctl(t, env, "dead-letters", "list", filter); got.code != command.ExitOK || !got.names("2 & b & Y & HTTP 400") || got.names("X") {
+		if got := taskctl(t, env, "dead-letters", "list", filter); got.code != command.ExitOK || !got.names("2-00aa & b & Y & HTTP 400") || got.names("X") {
 			t.Errorf("%s: %+v, want only the second dead letter", filter, got)
 		}
 	}

@@ -23,12 +23,12 @@ import (
 )
 
 func TestLists_ShowKeysFirstAsText(t *testing.T) {
-	const rows = `[{"key":"\u001b[2J注文\n7","sequence":3,"executionId":"e1","type":"t","waiting":{"reason":"paused"},"preview":"{}"},{"sequence":4,"executionId":"e2","type":"t"}]`
+	const rows = `[{"key":"\u001b[2J注文\n7","id":"3-00aa","sequence":3,"executionId":"e1","type":"t","waiting":{"reason":"paused"},"preview":"{}"},{"id":"4-00aa","sequence":4,"executionId":"e2","type":"t"}]`
 	env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executions":`+rows+`,"deadLetters":`+rows+`,"results":`+rows+`}`)
 	for line, want := range map[string]string{
 		"list":                                   "t & paused & e1",
-		"dead-letters list --key=7":              "3 & t & {} & e1 | 4 & e2",
-		"dead-letters discard --key=7 --dry-run": "3 & e1 | 4 & e2",
+		"dead-letters list --key=7":              "3-00aa & t & {} & e1 | 4-00aa & e2",
+		"dead-letters discard --key=7 --dry-run": "3-00aa & e1 | 4-00aa & e2",
 	} {
 		got := taskctl(t, env, strings.Fields(line)...)
 		if !strings.Contains(got.out, "\n\uFFFD[2J注文 7 ") || !strings.Contains(got.out, "\ne2 ") || !got.names("注文 & "+want) {

@@ -62,20 +62,3 @@ func TestCommands_AcceptTheKeyOfOneExecution(t *testing.T) {
 		t.Errorf("an id that is a key too: %s", text)
 	}
 }
-
-func TestAdvice_ForAnOlderOrchestratorIsToUpgradeIt(t *testing.T) {
-	for _, test := range []struct {
-		status             int
-		kind, detail, line string
-	}{
-		{400, "invalid-request", `unknown parameter "key": this route accepts ["status"]`, "list --key=7"},
-		{400, "invalid-request", `the body is not {"reason":…}: unknown field "key"`, "dead-letters discard --key=7 --dry-run"},
-		{404, "no-such-resource", "no such resource: the executions are at /v1/executions", "cancel --type=t --dry-run"},
-		{404, "no-such-resource", "no such resource: the executions are at /v1/executions", "workers"},
-	} {
-		env, _ := stubAPI(t, test.status, "application/problem+json", fmt.Sprintf(`{"type":"urn:oneeffect:problem:%s","status":%d,"detail":%q}`, test.kind, test.status, test.detail))
-		if got := taskctl(t, env, strings.Fields(test.line)...); !got.names("upgrade & orchestrator") {
-			t.Errorf("%s: got %+v", test.line, got)
-		}
-	}
-}

@@ -355,5 +355,5 @@ func rejectsOne(err error) bool {
 	}
 	r, rejected := errors.AsType[rejection](err)
 	p, ok := errors.AsType[*command.Error](err)
-	return ok && rejected && p.Code == command.ExitFailed && r.kind() != api.NotPermitted && !r.unknownToOrchestrator()
+	return ok && rejected && p.Code == command.ExitFailed && r.kind() != api.NotPermitted
 }

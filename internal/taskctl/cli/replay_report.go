@@ -85,10 +85,7 @@ func (r *replayReport) add(row *replayRow, cause error) error {
 		return err
 	}
 	colour := cmp.Or(map[string]string{replayed: command.Green, refused: command.Red}[row.Result], command.Yellow)
-	sequence := ""
-	if row.Sequence > 0 {
-		sequence = shownID(row.ID, row.Sequence)
-	}
+	sequence := plain(row.ID)
 	r.rows.line.clear()
 	name, id := fmt.Sprintf("%-6s  %-24s", sequence, plain(row.ExecutionID)), ""
 	if row.Key != "" {

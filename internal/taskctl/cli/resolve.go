@@ -124,7 +124,7 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 	}
 	for _, d := range named {
 		if args = append(args, d.ExecutionID); d.Run != d.CurrentRun {
-			return command.Failed(fmt.Errorf("dead letter %s is that of run %d, but its execution is in run %d", shownID(d.ID, d.Sequence), d.Run, d.CurrentRun), commandLine("get", args)+" shows that run")
+			return command.Failed(fmt.Errorf("dead letter %s is that of run %d, but its execution is in run %d", plain(d.ID), d.Run, d.CurrentRun), commandLine("get", args)+" shows that run")
 		}
 	}
 	resolve := a.api.ResolveWith

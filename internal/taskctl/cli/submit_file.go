@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -154,11 +153,7 @@ func (u *upload) flush(ctx context.Context) error {
 		if err != nil {
 			return u.app.apiError(err)
 		}
-		outdated := slices.ContainsFunc(results, rejectsPreviousKeys)
 		busy := u.record(results)
-		if outdated {
-			return errNoPreviousKeys
-		}
 		if busy == nil {
 			continue
 		}
@@ -194,8 +189,6 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 			s.Payload, row.PayloadLF = row.PayloadLF, nil
 			u.batch[kept], u.rows[kept] = s, row
 			kept++
-		case rejectsPreviousKeys(r):
-			u.report.Rejected++
 		case r.Problem != nil:
 			u.report.reject(row.Line, r.Problem)
 		default:
@@ -204,12 +197,6 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 	}
 	u.batch, u.rows = u.batch[:kept], u.rows[:kept]
 	return busy
-}
-
-var errNoPreviousKeys = command.Failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
-
-func rejectsPreviousKeys(r client.BatchResult) bool {
-	return r.Problem != nil && strings.Contains(r.Problem.Error(), `unknown field "previousKeys"`)
 }
 
 // interruptible returns a reader that fails once ctx is cancelled, even while source is

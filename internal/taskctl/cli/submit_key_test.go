@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -89,15 +87,6 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 			submitLines(t, server.URL, "0 created & 1 existing | earlier & 1", after)
 		}
 	})
-}
-
-func TestSubmit_FileStopsAtAnOlderOrchestrator(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, `{"results":[{"status":400,"problem":{"status":400,"detail":"the body is not {}: unknown field \"previousKeys\""}}]}`)
-	}))
-	defer server.Close()
-	submitLines(t, server.URL, "0 created & 0 existing & 1 rejected | upgrading & orchestrator", `{"type":"job"}`)
 }
 
 func TestSubmit_FileWarnsOfAnEmptyKey(t *testing.T) {

@@ -178,8 +178,6 @@ func (u *upload) lookUp(ctx context.Context, rows []taskfile.Row, ids []string) 
 			if r.ExecutionID != results[0].ExecutionID {
 				ids[i-1] = r.ExecutionID
 			}
-		case rejectsPreviousKeys(r):
-			return errNoPreviousKeys
 		case r.Problem != nil:
 			return u.app.apiError(r.Problem)
 		default:

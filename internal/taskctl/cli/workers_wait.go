@@ -136,8 +136,6 @@ func describeActivity(active []registry.Activity) (lines []string) {
 			line = worker + ", which is running or was just killed; a pause does not stop it"
 		case w.State == registry.ActivityDraining:
 			line = worker + ", which is draining or has not recorded its exit, at most until " + until
-		case w.State == registry.ActivityJoined:
-			line = "any draining worker that the start of " + worker + " has hidden, if that is of release 0.3.0, until " + until
 		case w.Worker == "":
 			line = "the last writes of any worker that does not register, until " + until
 		case w.State == registry.ActivityExited:

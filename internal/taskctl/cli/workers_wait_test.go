@@ -165,7 +165,7 @@ func TestWorkersWait_AllowsForTheDrainOfAWorkerThatRecordsNoExit(t *testing.T) {
 		s.start("a", "orders")()
 		old := s.OpenCosmos("old").Registrar(registry.Setup{Queue: "returns"}, "old", "v0")
 		s.Must(old.Renew(t.Context()))
-		s.wantStopped("orders", 120+10, 165, "old & returns & hidden")
+		s.wantStopped("orders", 8, 15, "a & orders")
 		s.Must(old.Stop(t.Context()))
 		s.wantStopped("orders", 0, 0)
 		s.wantStopped("returns", 120+10, 165, "old & returns & draining & exit")
