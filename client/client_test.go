@@ -76,6 +76,8 @@ func TestClient_AgainstServices(t *testing.T) {
 		check(lost, errors.Is(lost, client.ErrUnavailable))
 		e, err = c.Wait(ctx, "a")
 		check(e, e.Run == 2 && e.Status == client.Failed)
+		_, twice := c.Resolve(ctx, "a", "other", "found", client.ResolveOptions{All: true}, client.ResolveOptions{Force: true})
+		check(twice, twice != nil)
 		e, err = c.Resolve(ctx, "a", "ref", "found")
 		check(e, e.Result.Ref == "ref")
 		e, err = c.Discard(ctx, "b", "test data")
@@ -112,6 +114,21 @@ func TestList_FollowsPages(t *testing.T) {
 	}
 	if ids != "ab" {
 		t.Errorf("ids = %q, want ab", ids)
+	}
+}
+
+func TestListPage_CombinesSingleAndSeveralFilters(t *testing.T) {
+	var query string
+	c, err := client.New("http://127.0.0.1", client.Options{Transport: &transport{api: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		query = r.URL.RawQuery
+		_, _ = io.WriteString(w, "{}")
+	})}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.ListPage(t.Context(), client.ListOptions{Status: client.Failed, Statuses: []client.Status{client.Running}, Type: "a", Types: []string{"b"}})
+	if want := "status=FAILED&status=RUNNING&type=b&type=a"; err != nil || query != want {
+		t.Errorf("requested %q, %v; want %q", query, err, want)
 	}
 }
 
@@ -166,7 +183,7 @@ func TestIfMatch_RejectsStaleETag(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantStale(c.CancelWith(ctx, later.ExecutionID, client.CancelOptions{IfMatch: stale}))
+		wantStale(c.Cancel(ctx, later.ExecutionID, "", client.CancelOptions{IfMatch: stale}))
 	})
 }
 

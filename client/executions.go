@@ -7,6 +7,7 @@ import (
 	"errors"
 	"iter"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -205,25 +206,11 @@ func (c *Client) Wait(ctx context.Context, id string) (Execution, error) {
 	}
 }
 
-// ListOptions filters executions. Empty fields match everything.
-type ListOptions struct {
-	Status Status
-	Type   string
-	Key    string // finds the executions with this idempotency key, whatever their caller or age
-}
-
 // List iterates over all pages of executions. Executions that are too old for the orchestrator's in-memory
 // index come in no particular order, and may repeat.
 func (c *Client) List(ctx context.Context, o ListOptions) iter.Seq2[Summary, error] {
-	first := PageOptions{Key: o.Key}
-	if o.Status != "" {
-		first.Statuses = []Status{o.Status}
-	}
-	if o.Type != "" {
-		first.Types = []string{o.Type}
-	}
 	return func(yield func(Summary, error) bool) {
-		for next := first; ; {
+		for next := o; ; {
 			p, err := c.ListPage(ctx, next)
 			if err != nil {
 				yield(Summary{}, err)
@@ -241,12 +228,14 @@ func (c *Client) List(ctx context.Context, o ListOptions) iter.Seq2[Summary, err
 	}
 }
 
-// PageOptions selects a page of executions. Empty filters match everything.
-type PageOptions struct {
-	Statuses []Status
-	Types    []string
-	Limit    int    // up to 200; zero for the orchestrator's default
-	After    string // the previous page's Next, which also encodes that page's filters
+// ListOptions selects executions. Empty filters match everything.
+type ListOptions struct {
+	Status   Status
+	Statuses []Status // selects these in addition to Status
+	Type     string
+	Types    []string // selects these in addition to Type
+	Limit    int      // the size of a page, up to 200; zero for the orchestrator's default
+	After    string   // the previous page's Next, which also encodes that page's filters
 
 	Key string // finds the executions with this idempotency key, whatever their caller or age
 	// Callers names additional API callers who may have submitted Key. Use it for executions from an older release,
@@ -263,8 +252,14 @@ type Page struct {
 }
 
 // ListPage returns one page of executions, newest first.
-func (c *Client) ListPage(ctx context.Context, o PageOptions) (p Page, err error) {
-	query := url.Values{"type": o.Types, "caller": o.Callers}
+func (c *Client) ListPage(ctx context.Context, o ListOptions) (p Page, err error) {
+	query := url.Values{"type": slices.Clone(o.Types), "caller": o.Callers}
+	if o.Type != "" {
+		query.Add("type", o.Type)
+	}
+	if o.Status != "" {
+		query.Add("status", string(o.Status))
+	}
 	if o.Key != "" {
 		query.Set("key", o.Key)
 	}
@@ -292,7 +287,10 @@ func (c *Client) ListPage(ctx context.Context, o PageOptions) (p Page, err error
 // Notification is the JSON body of a message on the orchestrator's -notify-topic.
 // Delivery is at least once and unordered: deduplicate by ID.
 type Notification struct {
-	ID   string        `json:"id"`
-	Type string        `json:"type,omitzero"` // ExecutionCompleted, ExecutionFailed or ExecutionCancelled
-	Data wire.Finished `json:"data"`
+	ID   string   `json:"id"`
+	Type string   `json:"type,omitzero"` // ExecutionCompleted, ExecutionFailed or ExecutionCancelled
+	Data Finished `json:"data"`
 }
+
+// Finished describes the execution that a [Notification] is about.
+type Finished = wire.Finished

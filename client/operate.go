@@ -4,40 +4,43 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/url"
 
 	"oneeffect/internal/core/wire"
 )
 
-// CancelOptions describes a cancellation.
+// CancelOptions are the options of [Client.Cancel].
 type CancelOptions struct {
-	Reason string `json:"reason,omitzero"`
-
 	// IfMatch makes the cancellation fail unless the execution still has this ETag.
-	IfMatch string `json:"-"`
+	IfMatch string
 }
 
 // ReplayOptions describes a replay. Reason is required.
 type ReplayOptions struct {
-	Reason               string `json:"reason,omitzero"`
-	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you have confirmed in the downstream that the call had no effect
-	NewKey               bool   `json:"newKey,omitzero"`               // use a new idempotency key, if the downstream stored a rejection under the old one
+	Reason               string
+	AssertNothingApplied bool // you have confirmed in the downstream that the call had no effect
+	NewKey               bool // use a new idempotency key, if the downstream stored a rejection under the old one
 
 	// Payload, unless empty or null, is JSON that replaces the execution's payload. That is allowed only if the claim
-	// proves that nothing was applied: see Eligibility.RepairAllowed. Payload is a string so that ReplayOptions can be
-	// compared with ==.
-	Payload string `json:"-"`
+	// proves that nothing was applied: see Eligibility.RepairAllowed.
+	Payload json.RawMessage
 
 	// IfMatch makes the replay fail unless the execution still has this ETag.
-	IfMatch string `json:"-"`
+	IfMatch string
 
 	// IfNotFound lets the failed step's lookup settle an unknown outcome: the worker calls again only if the lookup
 	// succeeds and finds nothing. It excludes the other options. See Eligibility.IfNotFoundAllowed.
-	IfNotFound bool `json:"ifNotFound,omitzero"`
+	IfNotFound bool
 }
 
-// ResolveOptions describes a resolve: an operator's statement that a failed step was applied, with its result.
-type ResolveOptions = wire.ResolveOptions
+// ResolveOptions are the options of [Client.Resolve].
+type ResolveOptions struct {
+	Value json.RawMessage // the step's result, for later steps that read it
+	Step  string          // resolve only this step; see Execution.FailedStep
+	All   bool            // you applied the remaining steps too: complete the execution
+	Force bool            // accept a Value that has none of the fields of the example in Execution.Expected
+}
 
 // TaskType is the state of a task type, with its last pause or resume.
 type TaskType = wire.TaskType
@@ -49,14 +52,24 @@ type Breaker = wire.Breaker
 // its message's time to live, or its notAfter.
 type Expiry = wire.Expiry
 
-// Cancel is [Client.CancelWith] with only a reason.
-func (c *Client) Cancel(ctx context.Context, id, reason string) (Execution, error) {
-	return c.CancelWith(ctx, id, CancelOptions{Reason: reason})
+// atMostOne returns a method's optional last argument, or its zero value.
+func atMostOne[T any](options []T) (o T, err error) {
+	switch len(options) {
+	case 0:
+		return o, nil
+	case 1:
+		return options[0], nil
+	}
+	return o, fmt.Errorf("%d values of %T were passed: set all options in one", len(options), o)
 }
 
-// CancelWith stops a running execution. A call in progress may still be applied.
-func (c *Client) CancelWith(ctx context.Context, id string, o CancelOptions) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id) + "/cancel", body: o, header: optionalHeader("If-Match", cmp.Or(o.IfMatch, "*")), retry: true})
+// Cancel stops a running execution. A call in progress may still be applied. Pass at most one CancelOptions.
+func (c *Client) Cancel(ctx context.Context, id, reason string, options ...CancelOptions) (Execution, error) {
+	o, err := atMostOne(options)
+	if err != nil {
+		return Execution{}, err
+	}
+	return c.execution(ctx, request{path: executionPath(id) + "/cancel", body: wire.Action{Reason: reason}, header: optionalHeader("If-Match", cmp.Or(o.IfMatch, "*")), retry: true})
 }
 
 // Replay starts a new run of a failed execution.
@@ -75,29 +88,23 @@ func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) er
 
 func (o ReplayOptions) request(path string) request {
 	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey, IfNotFound: o.IfNotFound}
-	if o.Payload != "" {
-		body.Payload = json.RawMessage(o.Payload)
+	if len(o.Payload) > 0 {
+		body.Payload = o.Payload
 	}
 	return request{path: path, body: body, header: optionalHeader("If-Match", o.IfMatch)}
 }
 
-// Resolve is [Client.ResolveWith] with only a result reference and a reason.
-func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Execution, error) {
-	return c.ResolveWith(ctx, id, ResolveOptions{Reason: reason, ResultRef: resultRef})
-}
-
-// ResolveWith records that the failed step of an execution was applied, without calling it again. If that
-// was the last step, the execution becomes COMPLETED. Otherwise it becomes RUNNING, and a new run does its
-// RemainingSteps. A workflow always continues in a new run, and requires Value if it reads the step's result.
-// Repeating a resolve changes nothing.
-func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: o})
-}
-
-// ForceResolve is like [Client.ResolveWith], but also accepts a Value that has none of the fields of the example
-// in Execution.Expected.
-func (c *Client) ForceResolve(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: wire.Resolve{ResolveOptions: o, Force: true}})
+// Resolve records that the failed step of an execution was applied, without calling it again. resultRef is the id or
+// URL of the effect. If that was the last step, the execution becomes COMPLETED. Otherwise it becomes RUNNING, and a new
+// run does its RemainingSteps. A workflow always continues in a new run, and requires ResolveOptions.Value if it reads
+// the step's result. Repeating a resolve changes nothing. Pass at most one ResolveOptions.
+func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string, options ...ResolveOptions) (Execution, error) {
+	o, err := atMostOne(options)
+	if err != nil {
+		return Execution{}, err
+	}
+	body := wire.Resolve{Reason: reason, ResultRef: resultRef, Value: o.Value, Step: o.Step, All: o.All, Force: o.Force}
+	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: body})
 }
 
 // Discard removes the dead letter of a failed execution.

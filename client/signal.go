@@ -19,6 +19,10 @@ type Signal struct {
 	// IdempotencyKey distinguishes this signal from others with the same name. Use, for example, the id
 	// of a webhook's event. Without a key, every call of [Client.Signal] sends a new signal.
 	IdempotencyKey string
+
+	// CheckFields rejects a Value that is a non-empty JSON object with none of the fields that the waiting workflow
+	// expects. Without it, such a value is accepted, and the receipt has a warning.
+	CheckFields bool
 }
 
 // SignalReceipt confirms that a signal is stored.
@@ -27,23 +31,12 @@ type SignalReceipt = wire.SignalReceipt
 // Signal sends a signal to the workflow of a running execution, which need not be waiting for it yet. Repeating a
 // signal's idempotency key succeeds without signalling again, even after the workflow has finished.
 func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt, error) {
-	return c.signal(ctx, id, s, false)
-}
-
-// SignalChecked is like [Client.Signal], but also checks s.Value. It returns an error if the value is a non-empty JSON
-// object that has none of the fields that the waiting workflow expects. Signal accepts such a value, and puts a warning
-// in the receipt.
-func (c *Client) SignalChecked(ctx context.Context, id string, s Signal) (SignalReceipt, error) {
-	return c.signal(ctx, id, s, true)
-}
-
-func (c *Client) signal(ctx context.Context, id string, s Signal, checkFields bool) (SignalReceipt, error) {
 	value, err := json.Marshal(s.Value)
 	if err != nil {
 		return SignalReceipt{}, fmt.Errorf("encode signal %q: %w", s.Name, err)
 	}
 	header := optionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text()))
-	if checkFields {
+	if s.CheckFields {
 		header.Set(wire.CheckValueHeader, wire.CheckFields)
 	}
 	return call[SignalReceipt](ctx, c, request{

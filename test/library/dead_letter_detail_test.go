@@ -115,7 +115,7 @@ func TestSent_FollowsRepairAndNewKey(t *testing.T) {
 					o.id = o.sys.Submit("order", 1)
 					o.sys.Wait(o.id)
 					o.wantReceivedKeys("pay")
-					o.replay(client.ReplayOptions{Payload: "2"})
+					o.replay(client.ReplayOptions{Payload: json.RawMessage("2")})
 					o.wantReceivedKeys("pay", "ship")
 					o.replay(client.ReplayOptions{NewKey: true}) // the finished step "pay" keeps the key that the repair gave it
 					o.wantEnd(client.Completed, "applied", "")
@@ -224,14 +224,14 @@ func TestExpected_OfAGoWorkflow(t *testing.T) {
 			return fmt.Sprintf("%q %t", made.ID, decision.Approved), err
 		})
 	}
-	guessed := client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"reservationId":"r1"}`)}
+	guessed := resolution{ResultRef: "r1", Value: json.RawMessage(`{"reservationId":"r1"}`)}
 	for _, test := range []struct {
-		resolve         client.ResolveOptions
+		resolve         resolution
 		force           bool
 		signal, warning string
 		result          string
 	}{
-		{client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"id":"r1"}`)}, false, `{"approved":true}`, "", `"r1" true`},
+		{resolution{ResultRef: "r1", Value: json.RawMessage(`{"id":"r1"}`)}, false, `{"approved":true}`, "", `"r1" true`},
 		{guessed, true, `{"approve":true}`, `write it like {"approved":<true|false>}`, `"" false`},
 	} {
 		operate(t, oneeffecttest.Options{Register: register}, func(o *order) {
@@ -239,10 +239,10 @@ func TestExpected_OfAGoWorkflow(t *testing.T) {
 			o.sys.Wait(o.id)
 			o.wantExpected("reserve", "", `{"ID":""}`)
 			o.wantRejected(guessed, `{"ID":<string>} & force`)
-			o.resolve(client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"ID":7}`)}, client.Running)
+			o.resolve(resolution{ResultRef: "r1", Value: json.RawMessage(`{"ID":7}`)}, client.Running)
 			o.sys.Wait(o.id) // the value does not decode, so the task fails again and a second resolve may correct it
 			o.wantExpected("reserve", "", `{"ID":""}`)
-			o.wantRejected(client.ResolveOptions{Step: "reserve", ResultRef: "r1", Value: guessed.Value}, "none of the expected fields")
+			o.wantRejected(resolution{Step: "reserve", ResultRef: "r1", Value: guessed.Value}, "none of the expected fields")
 			if test.resolve.Step = "reserve"; test.force {
 				o.forceResolve(test.resolve)
 			} else {
@@ -276,12 +276,12 @@ func TestExpected_OfGoSteps(t *testing.T) {
 		o.id = o.sys.Submit("order", 1)
 		o.sys.Wait(o.id)
 		o.wantExpected("reserve", "", `{"ID":""}`)
-		o.wantRejected(client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"ref":"r1"}`)}, "none of the expected fields")
-		o.resolve(client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"ID":"r1"}`)}, client.Running, "ship")
+		o.wantRejected(resolution{ResultRef: "r1", Value: json.RawMessage(`{"ref":"r1"}`)}, "none of the expected fields")
+		o.resolve(resolution{ResultRef: "r1", Value: json.RawMessage(`{"ID":"r1"}`)}, client.Running, "ship")
 		if e := o.wantEnd(client.Failed, "unknown", "ship"); e.Expected != nil {
 			t.Errorf("no step reads the last result, but it expects %s", e.Expected.Example)
 		}
-		o.resolve(client.ResolveOptions{ResultRef: "s1", Value: json.RawMessage(`{"ref":"s1"}`)}, client.Completed)
+		o.resolve(resolution{ResultRef: "s1", Value: json.RawMessage(`{"ref":"s1"}`)}, client.Completed)
 	})
 }
 
@@ -302,6 +302,6 @@ func TestExpected_HasWhatLaterYAMLStepsRead(t *testing.T) {
 		o.id = o.sys.Submit("order", map[string]string{"to": "Ada"})
 		o.sys.Wait(o.id)
 		o.wantExpected("charge", "", `{"payment":{"id":null},"items":[{"sku":null}],"paid":null}`)
-		o.wantRejected(client.ResolveOptions{ResultRef: "c1", Value: json.RawMessage(`{"Paid":true}`)}, "none of the expected fields")
+		o.wantRejected(resolution{ResultRef: "c1", Value: json.RawMessage(`{"Paid":true}`)}, "none of the expected fields")
 	})
 }

@@ -346,7 +346,7 @@ func TestErase_CoversAFanOutOrOneOfItsTasks(t *testing.T) {
 			time.Sleep(6 * time.Minute)
 			h.expectGone(grace)
 			parent, err = h.api.Get(h.Context(), "group")
-			page, listErr := h.api.ListPage(h.Context(), client.PageOptions{Key: grace})
+			page, listErr := h.api.ListPage(h.Context(), client.ListOptions{Key: grace})
 			if h.Must(errors.Join(err, listErr)); parent.Effect != before.Effect || h.calls.Load() != 12 || len(page.Executions) != 13 {
 				h.t.Errorf("the effect %s became %s, with %d calls; the key finds %d executions", before.Effect, parent.Effect, h.calls.Load(), len(page.Executions))
 			}

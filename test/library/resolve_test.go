@@ -83,28 +83,36 @@ func (o *order) start(t *testing.T, sys *oneeffecttest.System) {
 	o.wantEnd(client.Failed, "unknown", "charge")
 }
 
-func (o *order) resolve(r client.ResolveOptions, status client.Status, remaining ...string) client.Execution {
+// resolution is an operator's input to a resolve.
+type resolution struct {
+	ResultRef, Step string
+	Value           json.RawMessage
+	All             bool
+}
+
+func (o *order) sendResolve(r resolution, force bool) (client.Execution, error) {
+	return o.api.Resolve(o.Context(), o.id, r.ResultRef, "checked", client.ResolveOptions{Value: r.Value, Step: r.Step, All: r.All, Force: force})
+}
+
+func (o *order) resolve(r resolution, status client.Status, remaining ...string) client.Execution {
 	o.Helper()
-	r.Reason = "checked"
-	e, err := o.api.ResolveWith(o.Context(), o.id, r)
+	e, err := o.sendResolve(r, false)
 	if err != nil || e.Status != status || !slices.Equal(e.RemainingSteps, remaining) {
 		o.Fatalf("resolve: %s with %q remaining, %v; want %s with %q", e.Status, e.RemainingSteps, err, status, remaining)
 	}
 	return e
 }
 
-func (o *order) forceResolve(r client.ResolveOptions, remaining ...string) {
+func (o *order) forceResolve(r resolution, remaining ...string) {
 	o.Helper()
-	r.Reason = "checked"
-	if e, err := o.api.ForceResolve(o.Context(), o.id, r); err != nil || e.Status != client.Running || !slices.Equal(e.RemainingSteps, remaining) {
+	if e, err := o.sendResolve(r, true); err != nil || e.Status != client.Running || !slices.Equal(e.RemainingSteps, remaining) {
 		o.Fatalf("forced resolve: %s with %q remaining, %v; want RUNNING with %q", e.Status, e.RemainingSteps, err, remaining)
 	}
 }
 
-func (o *order) wantRejected(r client.ResolveOptions, text string) {
+func (o *order) wantRejected(r resolution, text string) {
 	o.Helper()
-	r.Reason = "checked"
-	if _, err := o.api.ResolveWith(o.Context(), o.id, r); err == nil || !prose.Names(err.Error(), text) {
+	if _, err := o.sendResolve(r, false); err == nil || !prose.Names(err.Error(), text) {
 		o.Errorf("resolve: %v, want an error with %q", err, text)
 	}
 }
@@ -128,7 +136,7 @@ func (o *order) wantCalls(want ...string) {
 	}
 }
 
-var chargeFound = client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`"paid"`)}
+var chargeFound = resolution{ResultRef: "ch_1", Value: json.RawMessage(`"paid"`)}
 
 const shipCall = "ship paid /ship"
 
@@ -160,15 +168,15 @@ func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) {
 		o.wantEnd(client.Failed, "unknown", "ship")
 		named := chargeFound
 		named.Step = "charge"
-		for _, repeat := range []client.ResolveOptions{chargeFound, named} {
+		for _, repeat := range []resolution{chargeFound, named} {
 			if e := o.resolve(repeat, client.Failed, "mail"); e.Run != 2 || len(e.Warnings) != 1 {
 				o.Errorf("run %d with warnings %q, want run 2 and one warning", e.Run, e.Warnings)
 			}
 		}
-		o.wantRejected(client.ResolveOptions{ResultRef: "ch_1"}, "name the step")
-		o.wantRejected(client.ResolveOptions{ResultRef: "ch_2", Step: "charge"}, "already resolved")
-		o.wantRejected(client.ResolveOptions{ResultRef: "x", Step: "mail"}, `failed at step "ship"`)
-		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Step: "ship"}, client.Running, "mail")
+		o.wantRejected(resolution{ResultRef: "ch_1"}, "name the step")
+		o.wantRejected(resolution{ResultRef: "ch_2", Step: "charge"}, "already resolved")
+		o.wantRejected(resolution{ResultRef: "x", Step: "mail"}, `failed at step "ship"`)
+		o.resolve(resolution{ResultRef: "ch_1", Step: "ship"}, client.Running, "mail")
 		o.wantEnd(client.Completed, "applied", "")
 		o.wantCalls("charge", shipCall, "mail")
 	})
@@ -177,10 +185,10 @@ func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) {
 // Invariant claim/C15: a resolve completes the task if the operator states that all steps were applied.
 func TestResolve_AllCompletesWithoutACall(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
-		o.wantRejected(client.ResolveOptions{ResultRef: "x", All: true, Step: "charge"}, "not both")
-		o.wantRejected(client.ResolveOptions{ResultRef: "x", Value: json.RawMessage(`"` + strings.Repeat("x", 1<<20) + `"`)}, "1048576")
+		o.wantRejected(resolution{ResultRef: "x", All: true, Step: "charge"}, "not both")
+		o.wantRejected(resolution{ResultRef: "x", Value: json.RawMessage(`"` + strings.Repeat("x", 1<<20) + `"`)}, "1048576")
 		for range 2 {
-			o.resolve(client.ResolveOptions{ResultRef: "by hand", Value: json.RawMessage(`{"n":1}`), All: true}, client.Completed)
+			o.resolve(resolution{ResultRef: "by hand", Value: json.RawMessage(`{"n":1}`), All: true}, client.Completed)
 		}
 		time.Sleep(time.Minute)
 		if e := o.wantEnd(client.Completed, "applied", ""); string(e.Result.Value) != `{"n":1}` {
@@ -193,7 +201,7 @@ func TestResolve_AllCompletesWithoutACall(t *testing.T) {
 // If a resolve omits a value that a later step needs, a second resolve that names the step can add it (claim/C15).
 func TestResolve_MissingValueCanBeAdded(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
-		o.resolve(client.ResolveOptions{ResultRef: "ch_1"}, client.Running, "ship", "mail")
+		o.resolve(resolution{ResultRef: "ch_1"}, client.Running, "ship", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "ship"); !strings.Contains(e.Failure.Description, "with a value") {
 			o.Errorf("the failure gives no fix: %s", e.Failure.Description)
 		}
@@ -209,11 +217,11 @@ func TestResolve_MissingValueCanBeAdded(t *testing.T) {
 // If a resolve gives a value of the wrong JSON type, a second resolve that names the step can correct it (claim/C15).
 func TestResolve_MistypedValueOfAGoListIsCorrected(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
-		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`5`)}, client.Running, "ship", "mail")
+		o.resolve(resolution{ResultRef: "ch_1", Value: json.RawMessage(`5`)}, client.Running, "ship", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "ship"); e.Failure.Reason != "InvalidPayload" || !prose.Names(e.Replay.Why, `step "charge" was resolved`) || e.Replay.Correction.Step != "charge" {
 			o.Errorf("failure %+v, advice: %s", e.Failure, e.Replay.Why)
 		}
-		o.resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: chargeFound.Value}, client.Running, "ship", "mail")
+		o.resolve(resolution{Step: "charge", ResultRef: "ch_1", Value: chargeFound.Value}, client.Running, "ship", "mail")
 		o.wantEnd(client.Completed, "applied", "")
 		o.wantCalls("charge", shipCall, "mail")
 	})

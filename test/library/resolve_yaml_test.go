@@ -45,26 +45,25 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 				if e := o.wantEnd(client.Failed, "unknown", "charge"); !slices.Equal(e.RemainingSteps, []string{"pack", "mail"}) {
 					t.Errorf("remaining steps: %q", e.RemainingSteps)
 				}
-				resolve := func(r client.ResolveOptions, want client.Status) {
+				resolve := func(r resolution, want client.Status) {
 					t.Helper()
-					r.Reason = "checked"
-					if e, err := o.api.ResolveWith(t.Context(), o.id, r); err != nil || e.Status != want {
+					if e, err := o.sendResolve(r, false); err != nil || e.Status != want {
 						t.Fatalf("resolve %+v: %s, %v; want %s", r, e.Status, err, want)
 					}
 				}
 				for _, wrong := range []json.RawMessage{nil, json.RawMessage(`{"Id":"ch_1"}`)} {
-					forced := client.ResolveOptions{Reason: "checked", Step: "charge", ResultRef: "ch_1", Value: wrong}
-					if e, err := o.api.ForceResolve(t.Context(), o.id, forced); err != nil || e.Status != client.Running {
+					forced := resolution{Step: "charge", ResultRef: "ch_1", Value: wrong}
+					if e, err := o.sendResolve(forced, true); err != nil || e.Status != client.Running {
 						t.Fatalf("resolve with %s: %s, %v; want RUNNING", wrong, e.Status, err)
 					}
 					if e := o.wantEnd(client.Failed, "partial", "mail"); e.Replay.Correction.Step == "" {
 						t.Errorf("advice: %s", e.Replay.Why)
 					}
 				}
-				resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1"}`)}, client.Running)
+				resolve(resolution{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1"}`)}, client.Running)
 				o.wantEnd(client.Failed, "unknown", "mail")
-				o.wantRejected(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_2"}`)}, "without an effect")
-				resolve(client.ResolveOptions{ResultRef: "letter"}, client.Completed)
+				o.wantRejected(resolution{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_2"}`)}, "without an effect")
+				resolve(resolution{ResultRef: "letter"}, client.Completed)
 				if e := o.wantEnd(client.Completed, "applied", ""); e.Result.Ref != "letter" {
 					t.Errorf("result: %+v", e.Result)
 				}
@@ -86,10 +85,10 @@ func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) {
 	oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
 		o := &order{}
 		o.start(t, sys)
-		o.forceResolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, "gift", "pack", "mail")
+		o.forceResolve(resolution{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, "gift", "pack", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "mail"); e.Replay.Correction.Step != "" {
 			t.Errorf("advice: %s", e.Replay.Why)
 		}
-		o.wantRejected(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1","vip":true}`)}, "has continued")
+		o.wantRejected(resolution{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1","vip":true}`)}, "has continued")
 	})
 }

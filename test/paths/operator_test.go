@@ -114,7 +114,7 @@ func (o apiOperator) show(order string) report {
 }
 
 func (o apiOperator) replay(order string, r replay) error {
-	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, IfNotFound: r.ifNotFound, NewKey: r.newKey, Payload: r.payload})
+	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, IfNotFound: r.ifNotFound, NewKey: r.newKey, Payload: []byte(r.payload)})
 	return err
 }
 
@@ -154,11 +154,11 @@ func (o apiOperator) replayIfUnchanged(order string, r replay) func() error {
 }
 
 func (o apiOperator) resolve(order string, r resolution) ([]string, error) {
-	options := client.ResolveOptions{Reason: "test", ResultRef: r.ref, Step: r.step, All: r.all}
+	options := client.ResolveOptions{Step: r.step, All: r.all}
 	if r.value != "" {
 		options.Value = json.RawMessage(r.value)
 	}
-	e, err := o.ResolveWith(o.s.Context(), order, options)
+	e, err := o.Resolve(o.s.Context(), order, r.ref, "test", options)
 	return e.RemainingSteps, err
 }
 

@@ -235,7 +235,7 @@ func (w workload) orchestrate() {
 	_, err = api.Signal(ctx, "signalled", client.Signal{Name: "approval", Value: "yes"})
 	w.Must(err)
 	must(api.Cancel(ctx, "cancelled", "test"))
-	must(api.Replay(ctx, "fail", client.ReplayOptions{Reason: "test", NewKey: true, Payload: `"repaired"`}))
+	must(api.Replay(ctx, "fail", client.ReplayOptions{Reason: "test", NewKey: true, Payload: []byte(`"repaired"`)}))
 	_, err = api.Pause(ctx, "other", "test")
 	w.Must(err)
 	_, err = api.Timeline(ctx, "fan-out")

@@ -73,10 +73,7 @@ type Call struct {
 
 // Finished is the data of the notification that an execution has reached a final state. It carries no payload, result
 // value or error text: subscribers read those from the API.
-//
-// Finished must remain an alias, with exactly these fields and tags. client.Notification was released with a field of
-// this unnamed struct type, and any other type would change the public API.
-type Finished = struct {
+type Finished struct {
 	ExecutionID     string    `json:"executionId,omitzero"`
 	OrchestrationID string    `json:"orchestrationId,omitzero"`
 	Type            string    `json:"type,omitzero"`

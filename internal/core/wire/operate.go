@@ -31,19 +31,15 @@ type CancelResult struct {
 	Detail    string  `json:"detail,omitzero"`
 }
 
-// ResolveOptions is an operator's input for marking a failed step as applied. Reason and ResultRef are required.
-type ResolveOptions struct {
+// Resolve is the request body with which an operator marks a failed execution's step as applied. Reason and ResultRef
+// are required.
+type Resolve struct {
 	Reason    string          `json:"reason,omitzero"`
 	ResultRef string          `json:"resultRef,omitzero"`
 	Value     json.RawMessage `json:"value,omitzero"` // the step's result, for later steps that read it
 	Step      string          `json:"step,omitzero"`  // resolve only this step; see Execution.FailedStep
 	All       bool            `json:"all,omitzero"`   // you applied the remaining steps too: complete the execution
-}
-
-// Resolve is the request body with which an operator marks a failed execution's step as applied.
-type Resolve struct {
-	ResolveOptions
-	Force bool `json:"force,omitzero"` // accept a Value that sets none of the expected fields (Execution.Expected)
+	Force     bool            `json:"force,omitzero"` // accept a Value that sets none of the expected fields (Execution.Expected)
 }
 
 // Action is the body of an operator's request that has only a reason.

@@ -170,8 +170,7 @@ func readValue(form url.Values) (jsontext.Value, error) {
 // readResolve reads the resolve form of an execution, or of a task on an existing queue.
 func readResolve(form url.Values) (wire.Resolve, error) {
 	value, err := readValue(form)
-	r := wire.Resolve{Force: form.Get("force") == "yes"}
-	r.ResolveOptions = wire.ResolveOptions{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), Value: []byte(value), All: form.Get("all") == "yes"}
+	r := wire.Resolve{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), Value: []byte(value), All: form.Get("all") == "yes", Force: form.Get("force") == "yes"}
 	if r.All && (err == nil || errors.Is(err, errUnedited)) { // All steps are being resolved, so no later step reads the value, and its fields need no check.
 		return r, nil
 	}

@@ -76,7 +76,7 @@ A child whose last call has an unknown outcome needs --assert-not-applied.
 				}
 				etag = current.Response.ETag
 			}
-			return a.api.CancelWith(c.Context(), id, client.CancelOptions{Reason: all.Reason, IfMatch: etag})
+			return a.api.Cancel(c.Context(), id, all.Reason, client.CancelOptions{IfMatch: etag})
 		})))
 	}, func(c *cobra.Command, args []string) error {
 		request := operator.CancelRequest{Reason: all.Reason, Early: early}

@@ -51,7 +51,7 @@ func (a *app) completeFromList(ctx context.Context, statuses []string, pick func
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	l, err := a.listPages(ctx, client.PageOptions{Statuses: clientStatuses(statuses)}, pageSize)
+	l, err := a.listPages(ctx, client.ListOptions{Statuses: clientStatuses(statuses)}, pageSize)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

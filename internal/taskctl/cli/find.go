@@ -231,7 +231,7 @@ func (a *app) findExecutions(ctx context.Context, key string, callers []string) 
 	if len(key) > maxKey {
 		return nil, nil
 	}
-	l, err := a.listPages(ctx, client.PageOptions{Key: key, Callers: callers, Details: true}, maxList)
+	l, err := a.listPages(ctx, client.ListOptions{Key: key, Callers: callers, Details: true}, maxList)
 	if err != nil || checkID(key) != nil || slices.ContainsFunc(l.Executions, func(r api.Row) bool { return r.ExecutionID == key }) {
 		return l.Executions, err
 	}

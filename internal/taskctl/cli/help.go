@@ -65,9 +65,6 @@ func usage(c *cobra.Command, width int) string {
 	} else {
 		fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
 	}
-	if len(c.Aliases) > 0 {
-		fmt.Fprintf(&b, "\nAliases:\n  %s\n", c.NameAndAliases())
-	}
 	if c.HasExample() {
 		fmt.Fprintf(&b, "\nExamples:\n%s\n", c.Example)
 	}

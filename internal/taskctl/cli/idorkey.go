@@ -78,7 +78,7 @@ func (a *app) idOfKey(ctx context.Context, key string) (string, error) {
 
 // idsOfKey returns the executions that were submitted under a key, without their children.
 func (a *app) idsOfKey(ctx context.Context, key string) (ids []string, err error) {
-	page, err := a.api.ListPage(ctx, client.PageOptions{Key: key, Limit: pageSize})
+	page, err := a.api.ListPage(ctx, client.ListOptions{Key: key, Limit: pageSize})
 	for _, s := range page.Executions {
 		if !slices.ContainsFunc(page.Executions, func(parent client.Summary) bool {
 			return parent.Type == execution.TypeOrchestration && strings.HasPrefix(s.ExecutionID, parent.ExecutionID+":")

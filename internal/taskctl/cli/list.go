@@ -39,7 +39,7 @@ type listing struct {
 
 func (a *app) list() *cobra.Command {
 	var statuses []string
-	var o client.PageOptions
+	var o client.ListOptions
 	var all bool
 	var filter operator.TaskFilter
 	limit := 50
@@ -132,7 +132,7 @@ func clientStatuses(names []string) (statuses []client.Status) {
 	return statuses
 }
 
-func (a *app) listPages(ctx context.Context, o client.PageOptions, limit int) (listing, error) {
+func (a *app) listPages(ctx context.Context, o client.ListOptions, limit int) (listing, error) {
 	l := listing{Executions: []api.Row{}}
 	for range maxPages {
 		o.Limit = min(limit-len(l.Executions), pageSize)

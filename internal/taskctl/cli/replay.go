@@ -188,7 +188,7 @@ func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() e
 	if result, why := b.otherRun(e, row.failedRun, repairs); result != "" {
 		return nil, notReplayed{result, why}
 	}
-	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Payload: string(b.payload), IfMatch: e.etag}
+	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Payload: []byte(b.payload), IfMatch: e.etag}
 	if warning := e.status.Replay.Warning; warning != "" && !repairs {
 		a.warn("execution " + cmp.Or(e.Key, e.id) + ": " + warning)
 	}

@@ -127,16 +127,12 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 			return command.Failed(fmt.Errorf("dead letter %s is that of run %d, but its execution is in run %d", plain(d.ID), d.Run, d.CurrentRun), commandLine("get", args)+" shows that run")
 		}
 	}
-	resolve := a.api.ResolveWith
-	if r.Force {
-		resolve = a.api.ForceResolve
-	}
 	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
 		// This read only serves the warning, so its error is ignored. The caller may lack the role "read", and the
 		// resolve itself reports any other error.
 		e, _ := a.api.Get(ctx, id)
 		a.warnOfResult(e.Expected, r)
-		return resolve(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All})
+		return a.api.Resolve(ctx, id, r.Ref, l.reason, client.ResolveOptions{Value: json.RawMessage(r.Value), Step: r.Step, All: r.All, Force: r.Force})
 	}))
 }
 

@@ -80,7 +80,7 @@ func (a *app) read(ctx context.Context, id string) (record, error) {
 func (a *app) get() *cobra.Command {
 	t, messageType := &target{app: a, existingOnly: []string{"message-type"}}, ""
 	c := &cobra.Command{
-		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one task", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Use: "get ID|KEY", SuggestFor: []string{"show"}, Short: "Show one task", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
 		Long: `Show a task's status, the keys that it sent, its attempts and history, and the steps
 of a workflow. KEY is the idempotency key of its submission, or the key of its message.
 An execution or claim with that id comes first. Any next commands go to standard error.

@@ -205,11 +205,8 @@ func repeatSignal(key string) string {
 }
 
 func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, force bool) error {
-	send := a.api.SignalChecked
-	if force {
-		send = a.api.Signal
-	}
-	r, err := byIDOrKey(ctx, a, name, func(id string) (client.SignalReceipt, error) { return send(ctx, id, s) })
+	s.CheckFields = !force
+	r, err := byIDOrKey(ctx, a, name, func(id string) (client.SignalReceipt, error) { return a.api.Signal(ctx, id, s) })
 	if err != nil {
 		return a.suggestSources(ctx, adviseSignal(a.apiError(err), s.IdempotencyKey))
 	}
