@@ -31,7 +31,8 @@ func (c *Claim) document() Document {
 	return Document{plainClaim: plainClaim(*c), CleanFence: c.Fence - int64(c.Pending.Unrecorded), TypeFrom: c.HasTypeFrom()}
 }
 
-// Claim converts a document that was just decoded from JSON to a Claim. It reverses ForStorage.
+// Claim converts a document that was just decoded from JSON to a Claim. It reverses ForStorage. A step without a
+// text in Exact keeps its JSON value, which is the only form that release 0.1.0 stored.
 func (d Document) Claim() Claim {
 	for name, text := range d.Exact {
 		step, isStep := d.Steps[name]
@@ -65,34 +66,33 @@ func (c *Claim) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 }
 
 // ForStorage returns the claim as it is written to Cosmos DB. Cosmos DB rewrites numbers (10.50 becomes 10.5)
-// and limits nesting, so a result that it might alter is also stored as text, in Exact. Every step's value is
-// stored as text too, because later requests are built from its exact bytes. The values also stay in their JSON
-// form, which release 0.1.0 reads.
+// and limits nesting, so a result that it might alter is also stored as text, in Exact. A step's value is stored only
+// as text, because later requests are built from its exact bytes.
 func (c *Claim) ForStorage() Document {
 	stored := c.document()
 	stored.Steps = maps.Clone(c.Steps)
 	stored.NotBefore = c.NotBefore.UTC() // UTC, because the query for overdue claims compares times as text
-	preserve := func(name string, value jsontext.Value) jsontext.Value {
+	storeText := func(name string, value jsontext.Value) {
 		if stored.Exact == nil {
 			stored.Exact = map[string]string{}
 		}
 		stored.Exact[name] = string(value)
-		if _, storable := inspect(value); !storable {
-			return nil
-		}
-		return value
 	}
 	for name, step := range c.Steps {
 		if len(step.Value) > 0 {
-			step.Value = preserve(name, step.Value)
+			storeText(name, step.Value)
+			step.Value = nil
 			stored.Steps[name] = step
 		}
 	}
 	if c.Result != nil {
-		if exact, _ := inspect(c.Result.Value); !exact {
+		exact, storable := inspect(c.Result.Value)
+		if !exact {
+			storeText("", c.Result.Value)
+		}
+		if !storable {
 			result := *c.Result
-			result.Value = preserve("", result.Value)
-			stored.Result = &result
+			result.Value, stored.Result = nil, &result
 		}
 	}
 	return stored

@@ -15,6 +15,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
+	"oneeffect/internal/message"
 )
 
 // golden has the expected contents of the claims in testdata. Each directory there is named after the release
@@ -62,6 +63,14 @@ func readGolden(t *testing.T, name string) (c claim.Claim, fields map[string]any
 	return c, fields
 }
 
+// dropJSONValues removes the JSON form of each step's value from a stored claim. It is written back only as text.
+func dropJSONValues(fields map[string]any) {
+	steps, _ := fields["steps"].(map[string]any)
+	for _, step := range steps {
+		delete(step.(map[string]any), "value")
+	}
+}
+
 // Claims that earlier releases wrote are read with the right effect, and written back without loss (claim/C13).
 func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) {
 	if files, _ := filepath.Glob("testdata/*/*.json"); len(files) != len(golden) {
@@ -80,10 +89,10 @@ func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) {
 			if err == nil {
 				err = json.Unmarshal(text, &written)
 			}
-			if strings.HasPrefix(name, "c56e1dc/") {
-				// The current release may add the field "exact". That is harmless, because release 0.1.0 preserves it.
+			if strings.HasPrefix(name, "c56e1dc/") { // release 0.1.0 stored no text
 				delete(written, "exact")
 			}
+			dropJSONValues(fields)
 			if err != nil || !reflect.DeepEqual(written, fields) {
 				t.Errorf("wrote %s, %v; want %v", text, err, fields)
 			}
@@ -105,6 +114,57 @@ func TestDocument_ReleasedClaimsKeepTheirProgress(t *testing.T) {
 	}
 	if c, _ = readGolden(t, "c56e1dc/retrying"); c.Key(c.ID, "charge") != "82f3/charge" || !c.Pending.FirstCallAt.Equal(c.Attempts[0].At) {
 		t.Errorf("retrying: the key is %s, first used at %v", c.Key(c.ID, "charge"), c.Pending.FirstCallAt)
+	}
+}
+
+// stepValuesOfRelease080 decodes the steps of a stored claim as Document.Claim of release 0.8.0 does. Never change it.
+func stepValuesOfRelease080(t *testing.T, document []byte) map[string]string {
+	t.Helper()
+	var d struct {
+		Steps map[string]struct {
+			Value jsontext.Value `json:"value,omitzero"`
+		} `json:"steps"`
+		Exact map[string]string `json:"exact,omitzero"`
+	}
+	if err := json.Unmarshal(document, &d); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range d.Exact {
+		if step, isStep := d.Steps[name]; isStep {
+			step.Value = jsontext.Value(text)
+			d.Steps[name] = step
+		}
+	}
+	values := map[string]string{}
+	for name, step := range d.Steps {
+		values[name] = string(step.Value)
+	}
+	return values
+}
+
+func TestForStorage_StoresAStepValueOnceAsText(t *testing.T) {
+	for _, value := range []string{`{"once":10.50, "id":9007199254740993}`, `"once \u00e9"`, "null", "{}", `""`} {
+		c := claim.Claim{Journal: journal.Journal{Steps: map[string]message.StepResult{"charge": {Value: jsontext.Value(value)}}}}
+		text, err := json.Marshal(c.ForStorage())
+		var read claim.Claim
+		if err := errors.Join(err, json.Unmarshal(text, &read)); err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Contains(text, []byte(`"value"`)) || bytes.Count(text, []byte("once")) > 1 {
+			t.Errorf("%s is stored twice: %s", value, text)
+		}
+		released, isStep := stepValuesOfRelease080(t, text)["charge"]
+		if got := string(read.Steps["charge"].Value); got != value || !isStep || released != value || string(c.Steps["charge"].Value) != value {
+			t.Errorf("%s is read as %s, and by release 0.8.0 as %s; the claim now has %s", value, got, released, c.Steps["charge"].Value)
+		}
+	}
+}
+
+func TestDocument_ReadsAStepValueThatIsStoredOnlyAsJSON(t *testing.T) {
+	c, fields := readGolden(t, "c56e1dc/second-step")
+	const want = `{"amount":10.50}`
+	if read, written := c.Steps["charge"].Value, c.ForStorage().Exact["charge"]; fields["exact"] != nil || string(read) != want || written != want {
+		t.Errorf("read %s from %v, and wrote %s; want %s", read, fields, written, want)
 	}
 }
 
@@ -134,6 +194,7 @@ func TestDocument_KeepsEveryFieldOfFormat7(t *testing.T) {
 	if len(c.Unknown) > 0 {
 		t.Errorf("unknown fields: %s", c.Unknown)
 	}
+	dropJSONValues(fields)
 	want, wantErr := json.Marshal(fields)
 	got, err := json.Marshal(c.ForStorage())
 	if wantErr != nil || err != nil || !sameJSON(t, got, want) {
