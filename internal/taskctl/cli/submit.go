@@ -56,7 +56,8 @@ even in different files. To run such lines again, use a new --idempotency-key. W
 --key-column, that flag is a prefix: the keys are PREFIX/VALUE.
 
 Check a new file with --dry-run. A row that may not be a task, such as a total, stops
-the whole file until --skip-lines or --accept-lines names it.`,
+the whole file until --skip-lines or --accept-lines names it. A file that is only
+{"value":[…]} requires --split if it is a list, or --accept-lines if it is one task.`,
 		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
   taskctl submit --tasks '@welcome.json' --watch
   taskctl submit --file orders.csv --type order.ship --key-column orderId --dry-run
@@ -85,7 +86,7 @@ the whole file until --skip-lines or --accept-lines names it.`,
 				return a.submitFile(c.Context(), file, c.InOrStdin())
 			}
 			if !reflect.ValueOf(file).IsZero() {
-				return command.Usage(errors.New("--dry-run, --columns, --skip-lines, --accept-lines, --type, --key-column, --separator, --encoding and --print-ids require --file"), "for one task, run: taskctl submit TYPE PAYLOAD")
+				return command.Usage(errors.New("--dry-run, --columns, --skip-lines, --accept-lines, --split, --type, --key-column, --separator, --encoding and --print-ids require --file"), "for one task, run: taskctl submit TYPE PAYLOAD")
 			}
 			o, err := parseSubmission(args, tasks, c.InOrStdin())
 			if err != nil {
@@ -121,6 +122,7 @@ the whole file until --skip-lines or --accept-lines names it.`,
 	c.Flags().StringVar(&file.path, "file", "", "file of tasks as JSON Lines, a JSON array or CSV, or - for standard input")
 	c.Flags().StringVar(&file.Type, "type", "", "task type of the rows of --file, each of which is then a payload")
 	c.Flags().StringVar(&file.KeyColumn, "key-column", "", "column or payload field of --file that has each row's idempotency key")
+	c.Flags().BoolVar(&file.Split, "split", false, `submit each element of a --file of the form {"value":[…]} as a task`)
 	c.Flags().BoolVar(&file.printIDs, "print-ids", false, "print the line number, key and execution id of each accepted row of --file")
 	c.Flags().BoolVar(&file.dryRun, "dry-run", false, "show the columns, the count and the first and last tasks of --file, and submit nothing")
 	c.Flags().IntVar(&file.maxMessage, "max-message", 0, "the orchestrator's -max-message, in bytes, against which --dry-run checks each row (default: the orchestrator's default)")

@@ -47,9 +47,6 @@ type upload struct {
 	progress *progress
 	report   *fileReport
 
-	keyOwners map[string]keyOwner // the executions that checkLists has read, by id
-	unchecked bool                // in a dry run, checkLists could not check a row against earlier submissions
-
 	read, size int64 // the bytes read so far, and the file's size (0 for a pipe)
 
 	batch      []client.Submission
@@ -77,18 +74,15 @@ func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) e
 	if err != nil {
 		return fileError(err)
 	}
-	if err := u.joinIfSubmitted(ctx, file); err != nil {
-		return err
-	}
 	for _, note := range file.Notes {
 		fmt.Fprintln(a.Stderr, plain(note))
 	}
 	if o.dryRun {
-		return u.preview(ctx, file)
+		return u.preview(file)
 	}
-	for row, err := range u.checkedRows(ctx, file) {
+	for row, err := range file.Rows() {
 		if err != nil {
-			return u.report.finish(err)
+			return u.report.finish(fileError(err))
 		}
 		if s, ok := u.submission(row); ok {
 			u.batch, u.rows = append(u.batch, s), append(u.rows, row)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,11 +47,11 @@ type previewTask struct {
 }
 
 // preview reads a file as a submission would, and creates nothing.
-func (u *upload) preview(ctx context.Context, file *taskfile.File) error {
+func (u *upload) preview(file *taskfile.File) error {
 	p := filePreview{Format: file.Format, Columns: file.Columns}
-	for row, err := range u.checkedRows(ctx, file) {
+	for row, err := range file.Rows() {
 		if err != nil {
-			return err
+			return fileError(err)
 		}
 		s, ok := u.submission(row)
 		if !ok {

@@ -143,7 +143,7 @@ func TestOpen_AcceptsOneTaskThatHasAList(t *testing.T) {
 
 func TestOpen_ReadsOnePageButNotSeveral(t *testing.T) {
 	const page = `{"Count":2,"value":[{"id":1},{"id":2}]}`
-	if got, err := rows(page, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{`t  {"id":1}`, `t  {"id":2}`}) {
+	if got, err := rows(page, Options{Type: "t", Split: true}); err != nil || !slices.Equal(got, []string{`t  {"id":1}`, `t  {"id":2}`}) {
 		t.Errorf("got %q, %v", got, err)
 	}
 	if got, _ := rows(page+"\n"+page, Options{Type: "t"}); len(got) != 2 || !strings.Contains(got[1], "--accept-lines 2") {

@@ -23,7 +23,7 @@ func TestOpen_RejectsJSONBelowOtherText(t *testing.T) {
 					t.Errorf("%q with %+v: got %q, %v", text, o, got, err)
 				}
 			}
-			if got, err := rows(text, Options{Type: "t", Skip: Lines{{1, 1}}}); err != nil || len(got) != 2 {
+			if got, err := rows(text, Options{Type: "t", Skip: Lines{{1, 1}}, Split: document[0] == '{'}); err != nil || len(got) != 2 {
 				t.Errorf("%q without line 1: got %q, %v", text, got, err)
 			}
 		}

@@ -36,6 +36,7 @@ type Options struct {
 	Columns   []string // --columns: the names for a CSV file without a header
 	Skip      Lines    // --skip-lines: the lines to treat as empty
 	Accept    Lines    // --accept-lines: submit these even if they look like a total or header
+	Split     bool     // --split: the file is {"value":[…]}, and each element is a row
 
 	keysOnly bool // each row is a payload of which only the key is read, so rows cannot conflict
 }
@@ -48,7 +49,6 @@ type Row struct {
 	Err        error  // why this row is not a task; the other rows are unaffected
 	Warning    string // why the row may not be meant as one task
 	KeyColumn  string // the column or field that supplied the row's idempotency key, if any
-	List       *List  // set if the payload is an object that wraps a list
 	Offset     int64  // the byte offset of the row's end in the decoded text
 
 	// PayloadLF is the payload with its line ends converted to LF. It is set only if a CSV value contains CR or CRLF.
@@ -75,8 +75,7 @@ func (e ReadError) Unwrap() error { return e.error }
 type File struct {
 	Format  string   // the format's name for display, such as "JSON Lines"
 	Columns []string // the column names of a CSV file
-	Notes   []string // messages for the user about what was skipped or split automatically
-	Whole   *Row     // if a file such as {"value":[…]} was split into rows, the whole object as one task
+	Notes   []string // messages for the user about what was skipped or may be missing
 
 	rows func(yield func(Row) bool) error
 }
@@ -99,7 +98,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	case isJSONDocument(head) || mayWrapList(head):
 		isJSON = true
 	case len(head) == 0 || head[0] == '{' || hasObjectLine(head):
-		if err := doubtLines(start); err != nil {
+		if err := cmp.Or(doubtLines(start), o.rejectSplit()); err != nil {
 			return nil, err
 		}
 		ends.remember = false
@@ -120,6 +119,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 		f, err = o.openJSON(all)
 	} else {
 		f, err = o.openCSV(ctx, all, ends)
+		err = cmp.Or(err, o.rejectSplit())
 	}
 	if err == nil && !o.keysOnly {
 		err = f.until(ctx).checkWhole()
@@ -157,7 +157,7 @@ func (o Options) openLines(text *bufio.Reader) *File {
 		seen := newConflicts(recentKeys)
 		return o.lineRows(text, func(r Row) bool {
 			if err := seen.check(r); err != nil && !o.keysOnly {
-				r.Err, r.List = err, nil // clear List too, so that the elements of the rejected row are not submitted
+				r.Err = err
 			}
 			return yield(r)
 		})

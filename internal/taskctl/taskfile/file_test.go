@@ -93,7 +93,7 @@ func TestRows_ReadsEverySpellingOfAFileAlike(t *testing.T) {
 			"UTF-16BE, bare": encoded(t, unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), text),
 			"UTF-32":         encoded(t, utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), text),
 		} {
-			if got, err := rows(file, Options{Type: "ship", KeyColumn: "id"}); err != nil || !slices.Equal(got, want) {
+			if got, err := rows(file, Options{Type: "ship", KeyColumn: "id", Split: strings.HasSuffix(name, "OData")}); err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s, %s: got %q, %v", name, saved, got, err)
 			}
 		}
@@ -217,9 +217,9 @@ func TestRows_RejectsABadRowAlone(t *testing.T) {
 func TestOpen_NotesWhatItLeavesOut(t *testing.T) {
 	for text, want := range map[string]string{
 		"\nOrders\nid,n\nA1,2\n":                       `line 2 & "Orders"`,
-		`{"value":[{}],"@odata.nextLink":"https://x"}`: `line 1 & "value" & --accept-lines 1 | warning: & nextLink`,
+		`{"value":[{}],"@odata.nextLink":"https://x"}`: `warning: & nextLink`,
 	} {
-		if f, err := Open(t.Context(), strings.NewReader(text), Options{Type: "t"}); err != nil || !prose.Names(strings.Join(f.Notes, "\n"), want) || len(f.Notes) != strings.Count(want, " | ")+1 {
+		if f, err := Open(t.Context(), strings.NewReader(text), Options{Type: "t", Split: text[0] == '{'}); err != nil || !prose.Names(strings.Join(f.Notes, "\n"), want) || len(f.Notes) != strings.Count(want, " | ")+1 {
 			t.Errorf("%q: got %+v, %v; want %q", text, f, err, want)
 		}
 	}
@@ -227,7 +227,7 @@ func TestOpen_NotesWhatItLeavesOut(t *testing.T) {
 
 func TestRows_ReadsAListLongerThanALine(t *testing.T) {
 	element := `{"a":"` + strings.Repeat("x", maxLine/2) + `"}`
-	if got, err := rows(`{"value":[`+element+","+element+","+element+"]}", Options{Type: "t"}); err != nil || len(got) != 3 || got[2] != "t  "+element {
+	if got, err := rows(`{"value":[`+element+","+element+","+element+"]}", Options{Type: "t", Split: true}); err != nil || len(got) != 3 || got[2] != "t  "+element {
 		t.Errorf("got %.80q, %v", got, err)
 	}
 }

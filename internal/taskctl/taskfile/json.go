@@ -125,17 +125,10 @@ func (o Options) fill(row *Row, text []byte) {
 	if row.Err != nil {
 		return
 	}
-	whole := *row
-	if row.Err = o.setKey(row); row.Err == nil {
-		whole = *row
-	}
-	row.List = o.list(whole)
-	switch {
+	switch row.Err = o.setKey(row); {
 	case !isPayload || o.Accept.has(row.Line) || row.KeyColumn != "":
-	case row.List != nil && row.List.IsPage:
-		// The message below deliberately does not advise editing the row down to the bare list. Idempotency keys are
-		// derived from a row's content, so that edit would change the keys.
-		row.Err = fmt.Errorf(`it looks like one page of a list: put it in a file of its own to submit each element of "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
+	case isPage(text):
+		row.Err = fmt.Errorf(`it may be one task, or a page of a list: for a list, put it in a file of its own and pass --split, unless it %s; for one task, pass %s`, submittedWhole, o.asOneTask(row.Line))
 	case jsontext.Value(text).Kind() == '{':
 		row.Warning = listWarning(text)
 	}

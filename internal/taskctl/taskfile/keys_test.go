@@ -13,6 +13,7 @@ var keyFiles = []struct{ text, column, keys, problem string }{
 	{text: `["a", 12345678901234567890]`, keys: "a 12345678901234567890"},
 	{text: "Done orders\n\nID;item\n1;hat\n1;cap\n", column: "id", keys: "1 1"},
 	{text: `{"id":1,"payload":{}}` + "\n" + `{"id":1,"type":"x"}`, column: "id", keys: "1 1"},
+	{text: `{"value":[{"id":1},{"id":2}]}`, column: "id", keys: "1 2"},
 	{text: "1;;\n2;;\n;;\n", keys: "1 2"},
 	{text: "1\n#REF!\n", problem: "line 2"},
 	{text: "1\nabout 2\n3\n", problem: "line 2"},

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -98,96 +96,62 @@ func mayWrapList(head []byte) bool {
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
 }
 
-// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An object such as {"items":[…]} stays
-// one task, because its array could just as well be part of one payload.
+// isPage reports whether a payload looks like a page from an API: {"value":[…]} with a paging field such as nextLink,
+// or with objects in its array.
+func isPage(payload []byte) bool {
+	if !bytes.ContainsRune(payload, '[') {
+		return false
+	}
+	w, err := readWrapper(payload)
+	return err == nil && (w.annotated || w.objects > 0)
+}
+
+// rejectSplit returns an error if --split is set. Call it for a file that has no list to split.
+func (o Options) rejectSplit() error {
+	if !o.Split {
+		return nil
+	}
+	return errors.New(`--split requires a file that is only {"value":[…]}, and whose object has no --key-column and no line in --accept-lines: omit --split, or correct those flags`)
+}
+
+// submittedWhole is the case in which a list must not be split. An object and its elements have different keys.
+const submittedWhole = "was submitted as one task in the last 90 days, because its work would then run again"
+
+// asOneTask returns the flags with which the object at a line is one task, keyed by its values.
+func (o Options) asOneTask(line int) string {
+	if o.KeyColumn != "" {
+		return fmt.Sprintf("--accept-lines %d and omit --key-column", line)
+	}
+	return fmt.Sprintf("--accept-lines %d", line)
+}
+
+// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. The last could just as well be one
+// payload, so the options must state which it is. An object such as {"items":[…]} is always one task.
 func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
 	w, err := readWrapper(text)
-	split := err == nil && !o.Accept.has(line)
-	if object := trim(text); split && len(object) <= maxLine {
-		f.Whole = &Row{Line: line}
-		o.fill(f.Whole, object)
-		split = f.Whole.KeyColumn == "" // an object that has the key column is itself the task
+	mayBeList := err == nil && !o.Accept.has(line)
+	if object := trim(text); mayBeList && len(object) <= maxLine {
+		var whole Row
+		o.fill(&whole, object)
+		mayBeList = whole.KeyColumn == "" // an object that has the key column is itself the task
 	}
-	if !split {
-		f.Whole = nil
-	} else {
+	switch {
+	case mayBeList && (o.Split || o.keysOnly): // an object without the key column cannot be a row of keys
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
-		// Tell the user that each array element becomes a task. With --key-column that is already clear, because only the
-		// elements have the key column.
-		if o.KeyColumn == "" {
-			f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: --accept-lines %[1]d keeps the object one task`, line)}
-		}
 		if w.continues {
-			f.Notes = append(f.Notes, "warning: the file is one page of a longer list: submit the page at its nextLink too")
+			f.Notes = []string{"warning: the file is one page of a longer list: submit the page at its nextLink too"}
 		}
+	case mayBeList:
+		// jq is no way out: it changes the keys and payloads of elements that have long numbers.
+		return nil, fmt.Errorf(`line %d: {"value":[…]} may be one task, or a list of tasks
+for a list, pass --split, which is like "jq .value" but rounds no number, and so changes no key or payload
+for one task, pass %s, unless its elements were submitted in the last 90 days
+do not split or extract an object that %s`, line, o.asOneTask(line), submittedWhole)
+	case o.Split:
+		return nil, o.rejectSplit()
 	}
 	f.rows = func(yield func(Row) bool) error { return o.jsonRows(text, from, yield) }
 	return f, o.doubtArrayHeader(f)
-}
-
-// Join makes a file such as {"value":[…]} yield the whole object (f.Whole) as its only row, instead of one row
-// per list element.
-func (f *File) Join() {
-	f.Format, f.Notes = "JSON", nil
-	f.rows = func(yield func(Row) bool) error {
-		yield(*f.Whole)
-		return nil
-	}
-}
-
-// List describes a JSON object that wraps an array. It can be submitted as one task, or as one task per element.
-// The two ways give different idempotency keys, so using both would do the work twice.
-type List struct {
-	Whole  Row  // the object as one task; if it has no key column, its idempotency key is derived from its values
-	IsPage bool // the object has the form {"value":[…]}, like a page from an Azure API
-
-	array     []byte
-	keyColumn string
-}
-
-// list returns the array of items inside a row's payload, or nil. It recognises a payload of the form
-// {"value":[…]}. If the row has no idempotency key, it also searches the payload for any other array of objects.
-func (o Options) list(whole Row) *List {
-	l, payload := List{Whole: whole, keyColumn: o.KeyColumn}, jsontext.Value(whole.Submission.Payload)
-	if payload.Kind() != '{' || !bytes.ContainsRune(payload, '[') || whole.Submission.ExecutionID != "" {
-		return nil
-	}
-	// Treat {"value":[…]} as a page from an API if it has a paging field such as nextLink. The last page has no such
-	// field, so also accept an array that contains objects.
-	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) {
-		l.array, l.IsPage = payload[w.start:w.end], true
-	} else if whole.Submission.IdempotencyKey == "" {
-		_, l.array = enclosedList(payload, maxNesting)
-	}
-	if jsontext.Value(l.array).Kind() != '[' {
-		return nil
-	}
-	return &l
-}
-
-// Elements returns the ways in which the list's elements may have been submitted before, one row per idempotency key.
-// Each element gets a row with the key derived from its values, and a row with the key in its key column. The first
-// element also gets a row for each of its other fields, in case an earlier submit passed that field as --key-column.
-func (l *List) Elements() (rows []Row) {
-	_ = Options{Type: l.Whole.Submission.Type}.jsonRows(l.array, 0, func(r Row) bool { // the array is valid
-		if r.List != nil {
-			r = r.List.Whole
-		} else if r.Err != nil {
-			return true
-		}
-		columns := []string{l.keyColumn}
-		if len(rows) == 0 {
-			columns = slices.Sorted(maps.Keys(fieldsOf(r.Submission.Payload)))
-		}
-		rows = append(rows, r)
-		for _, column := range columns {
-			if keyed := r; column != "" && (Options{KeyColumn: column}).setKey(&keyed) == nil {
-				rows = append(rows, keyed)
-			}
-		}
-		return true
-	})
-	return rows
 }
