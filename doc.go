@@ -240,9 +240,8 @@
 //
 // # Upgrading
 //
-// A new database supports every feature. If an earlier release of oneeffect has used your database,
-// run "taskctl upgrade" after its last process has exited. Until then, a task that needs a newer
-// feature waits, or fails with an error that names that command. See docs/reference/upgrading.md.
+// [Worker.Run] and every change of a task return an error if the database has the format of another release.
+// That error names the fix, such as "taskctl upgrade". See docs/reference/upgrading.md.
 //
 // # Global state
 //

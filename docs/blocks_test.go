@@ -22,7 +22,6 @@ var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/reference/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
 	"console": {"docs/reference/taskctl.md": {"internal/taskctl/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/taskctl/cli/examples_test.go", "docs/orchestrator/operating.md"}},
 	"kusto":   {"docs/reference/tracing.md": {"infra/check/contract_test.go", "kusto"}},
-	"sql":     {"docs/reference/upgrading-older.md": {"test/library/gateway_upgrading_query_test.go", "```sql"}},
 	"js":      {"docs/reference/console-api.md": {"test/e2e/hosted_test.go", `manualBlock("console-api.md", "js")`}},
 	"nginx":   {"docs/reference/console.md": {"test/e2e/hosted_test.go", `manualBlock("console.md", "nginx")`}},
 }

@@ -23,13 +23,16 @@ var (
 // builtinFlags are defined by package flag and by go test.
 var builtinFlags = []string{"h", "help", "short"}
 
+// removedFlags may appear only in the changelog, which says what replaces them.
+var removedFlags = []string{"to"}
+
 func TestFlags_InPagesExist(t *testing.T) {
 	defined := definedFlags(t)
 	found := 0
 	for _, p := range pages(t) {
 		for _, name := range p.flags() {
 			found++
-			if !defined[name] {
+			if !defined[name] && (p.name != "CHANGELOG.md" || !slices.Contains(removedFlags, name)) {
 				t.Errorf("%s: no program has the flag -%s", p.name, name)
 			}
 		}

@@ -98,7 +98,7 @@ func TestAffected_SelectsStepsByTheChange(t *testing.T) {
 		"a changelog without releases": {"echo >CHANGELOG.md; ", "model", "yes"},
 		"no repository":                {"mv .git .old; ", "model", "yes"},
 		"any product code":             {since + other, "browser", "yes"},
-		"a page":                       {since + "change docs/a.md; ", "infra", "yes"},
+		"a page":                       {since + "change docs/README.md; ", "infra", "yes"},
 		"a test of the browser":        {since + "change test/e2e/a_test.go; ", "browser", "yes"},
 		"a test that a project copies": {since + "change examples/a/a_test.go; ", "infra", "yes"},
 		"only other tests":             {since + "change a_test.go; change internal/a/b/c_test.go; change test/sim/a_test.go; ", "infra", "no"},

@@ -22,7 +22,7 @@ var (
 	ErrRefused = errors.New("refused")
 	// ErrPoison means that the message can never be processed.
 	ErrPoison = errors.New("poison message")
-	// ErrUpgradeRequired means that a feature cannot be used yet. Processes of an earlier release may still share the
-	// database, and would mishandle the feature.
-	ErrUpgradeRequired = errors.New(`replace all processes of the previous release, then run "taskctl upgrade"`)
+	// ErrUpgradeRequired means that the database has another version than Format, so either it or this program must be
+	// upgraded. Nothing was written.
+	ErrUpgradeRequired = errors.New("the database has another format version")
 )

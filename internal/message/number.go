@@ -78,7 +78,6 @@ func SameSpelling(a, b []byte) bool {
 func SameDigits(a, b string) bool { return a == b || a == "" || b == "" }
 
 // HasLargeInteger reports whether a JSON text contains an integer beyond 2^53.
-// Processes that know only database format 1 dead-letter such a payload.
 func HasLargeInteger(text []byte) bool {
 	if plainNumbers(text) {
 		return false

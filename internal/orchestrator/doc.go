@@ -47,8 +47,7 @@
 //	    relay handles tasks, cancels and notifications independently of each other.
 //	O9  A task that finishes promptly costs the orchestrator two writes. A task that waits in
 //	    the queue is not sent again, unless its sender crashes or cannot reach Cosmos DB.
-//	    While it waits, its execution's ETag stays valid for API callers. Below format
-//	    version 3, no execution is marked as unsent.
+//	    While it waits, its execution's ETag stays valid for API callers.
 //	E7  A replay writes the execution and an outbox entry in one batch. A second replay is a
 //	    no-op. A resolve writes the claim and then the execution. If it is interrupted, a
 //	    repeat of the request or the reconciler finishes it. The dead letters of a replayed,

@@ -114,15 +114,9 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 	return available && len(r.due.open) > 0, failures.err()
 }
 
-// forgetWorkers drops the cached database format, task type states and list of workers. The next check that needs
+// forgetWorkers drops the cached task type states and list of workers. The next check that needs
 // one of them reads it again.
 func (r *reconciler) forgetWorkers(ctx context.Context) {
-	// An execution's IdleUntil makes the reconciler skip it. Setting that field requires database format 4, because an
-	// orchestrator of release 0.3.0 would not clear it on a signal or a replay.
-	r.mayIdle = readOnce(func() (bool, error) {
-		err := r.Format.Require(ctx, message.Format4, "an idle time")
-		return err == nil, err
-	})
 	r.typeStates = readOnce(func() (typestate.States, error) {
 		if r.TypeStates == nil {
 			return typestate.States{}, nil

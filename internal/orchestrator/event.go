@@ -55,7 +55,7 @@ func (o *Orchestrator) transition(ctx context.Context, event message.Event, curr
 	id, now := event.ExecutionID(), time.Now().UTC()
 	// In its first run, the execution may have been marked as unsent. Clearing that mark after the send changes the
 	// ETag, which makes the event's ETag outdated. Change.Marked lets the write succeed in that case.
-	marked := o.marksAllowed() && current.Execution.Run == 1
+	marked := current.Execution.Run == 1
 	var err error
 	for range maxConflicts {
 		if current.ETag == "" {

@@ -69,11 +69,6 @@ func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, 
 }
 
 func (r *reconciler) extend(ctx context.Context, current execution.Stored, wanted execution.Extension, always bool) error {
-	// Omit IdleUntil unless the database format is known to allow it. Without IdleUntil, the reconciler simply checks
-	// the execution every time.
-	if allowed, _ := r.mayIdle(); !allowed {
-		wanted.IdleUntil = time.Time{}
-	}
 	x, write := execution.Extend(current.Execution, wanted, current.At)
 	if !write && !always {
 		return nil

@@ -1,7 +1,6 @@
 package orchestrator_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -165,31 +164,6 @@ func TestRelay_DeliversLateSignalsInOneRound(t *testing.T) {
 		env.RelayFor(2 * env.RelayPeriod)
 		if left := len(env.Outbox()); left > 0 || len(env.Claim("82f3").Signals) != 8 || !env.Load("82f3").IdleUntil.IsZero() {
 			t.Errorf("%d entries are left, the claim has %d signals, and it is idle until %v", left, len(env.Claim("82f3").Signals), env.Load("82f3").IdleUntil)
-		}
-	})
-}
-
-// A signal must make the reconciler check a workflow again (orchestrator/E11), but an orchestrator of 0.3.0
-// would not clear IdleUntil. So IdleUntil is not set while such an orchestrator may be running.
-func TestReconcile_RecordsNoIdleTimeBeforeFormat4(t *testing.T) {
-	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		format := message.Format3
-		env.Format = func(_ context.Context, required int, feature string) error {
-			if format < required {
-				return message.UpgradeRequired(feature, required, format)
-			}
-			return nil
-		}
-		env.CreateRunning("82f3", 1)
-		env.PutClaim("82f3", sleeps)
-		env.ReconcileFor(time.Hour)
-		if got := env.Load("82f3"); !got.IdleUntil.IsZero() || !got.Execution.NotAfter.Equal(env.Claim("82f3").NotAfter) {
-			t.Fatalf("it is idle until %v, and retained until %v", got.IdleUntil, got.Execution.NotAfter)
-		}
-		format = message.Format4
-		env.ReconcileFor(apitest.OneSweep)
-		if env.Load("82f3").IdleUntil.IsZero() {
-			t.Error("it is not idle after the upgrade")
 		}
 	})
 }

@@ -29,14 +29,10 @@ const markLookBack = time.Minute
 // process must clear the mark within RelayAge, or a relay sends the task again.
 func (o *Orchestrator) markLife() time.Duration { return o.RelayAge / 3 }
 
-func (o *Orchestrator) marksAllowed() bool {
-	return o.KnownFormat != nil && o.KnownFormat() >= message.Format3
-}
-
 // reserveMark reports whether e may be marked as unsent instead of getting an outbox entry. An outbox entry is
 // cheaper if the task is sure to wait, because it is scheduled for later or sends are failing.
 func (o *Orchestrator) reserveMark(e execution.Execution) bool {
-	return len(e.Children) == 0 && e.RunAt.IsZero() && !o.sendFailing.Load() && o.marksAllowed() &&
+	return len(e.Children) == 0 && e.RunAt.IsZero() && !o.sendFailing.Load() &&
 		o.marks.reserve(e.ExecutionID, time.Now().Add(o.markLife()))
 }
 
@@ -154,7 +150,7 @@ func (o *Orchestrator) sweepMarks(ctx context.Context) {
 			most = start.Sub(emptyAt) + o.RelayAge + markLookBack
 		}
 		switch found, err := o.sweepMarksOnce(ctx, most); {
-		case ctx.Err() != nil, errors.Is(err, message.ErrUpgradeRequired):
+		case ctx.Err() != nil:
 		case err != nil:
 			o.Log.LogAttrs(ctx, slog.LevelWarn, "outbox relay failed", slog.Any("err", err))
 		case !found:
@@ -169,10 +165,6 @@ func (o *Orchestrator) sweepMarks(ctx context.Context) {
 }
 
 func (o *Orchestrator) sweepMarksOnce(ctx context.Context, most time.Duration) (bool, error) {
-	err := o.Format.Require(ctx, message.Format3, "an unsent mark") // this also refreshes KnownFormat
-	if err != nil {
-		return false, err
-	}
 	var found bool
 	var failed error
 	for from := execution.Cursor(""); ; {

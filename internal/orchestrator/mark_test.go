@@ -302,19 +302,14 @@ func TestMark_ClearingKeepsTheCallersETag(t *testing.T) {
 // An execution is usually just marked as unsent until its task is sent. In these cases, it gets an outbox
 // entry instead (orchestrator/O9).
 func TestMark_IsNotUsed(t *testing.T) {
-	for name, test := range map[string]struct {
-		body   string
-		format int
-	}{
-		"at format version 2":  {`"type":"t"`, message.Format2},
-		"for a scheduled task": {`"type":"t","runAt":"2000-06-01T00:00:00Z"`, message.Format3},
-		"for a fan-out":        {`"tasks":[{"type":"t"}]`, message.Format3},
+	for name, body := range map[string]string{
+		"for a scheduled task": `"type":"t","runAt":"2000-06-01T00:00:00Z"`,
+		"for a fan-out":        `"tasks":[{"type":"t"}]`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				env.KnownFormat = func() int { return test.format }
 				startRelay(env)
-				env.Post("/v1/executions", `{"executionId":"82f3",`+test.body+`}`, http.StatusCreated, "")
+				env.Post("/v1/executions", `{"executionId":"82f3",`+body+`}`, http.StatusCreated, "")
 				if stored := env.Load("82f3"); stored.UnsentRun != 0 || sends(env) != 1 {
 					t.Errorf("unsentRun %d, %d sends", stored.UnsentRun, sends(env))
 				}

@@ -66,17 +66,6 @@ type Orchestrator struct {
 	// finished. It must not block, and may be nil.
 	Wake func(id string)
 
-	// EnsureFormat stores the format version in an empty database, before the first execution is created. It may be
-	// nil.
-	EnsureFormat func(context.Context) error
-
-	// Format rejects a feature unless the database has the required format version. nil allows all.
-	Format message.FormatGate
-
-	// KnownFormat returns the database's format version without a request to Cosmos DB. If the function is nil, every
-	// new execution gets an outbox entry, instead of being marked as unsent in its own document.
-	KnownFormat func() int
-
 	publish     func(context.Context, message.Message) error // set by Notify
 	notices     chan queuedNotice                            // set by Notify
 	sendFailing atomic.Bool                                  // the last send timed out

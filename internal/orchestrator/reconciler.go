@@ -89,7 +89,6 @@ type reconciler struct {
 	failed     execution.Cursor
 	typeStates func() (typestate.States, error) // cached for one page of executions
 	fleet      func() (registry.Fleet, error)   // cached for one page of executions
-	mayIdle    func() (bool, error)             // whether the database format allows IdleUntil; cached for one page of executions
 }
 
 // debt returns how long the reconciler must wait to stay within its budget of request units. It may spend one

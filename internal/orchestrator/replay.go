@@ -27,21 +27,6 @@ type ReplayOptions struct {
 
 // Replay starts another run of a failed execution, and schedules the removal of its dead letters.
 func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Operator, match Precondition, options ReplayOptions) (execution.Stored, error) {
-	if options.IfNotFound {
-		if err := o.Format.Require(ctx, message.Format7, deadletter.IfNotFoundFeature); err != nil {
-			return execution.Stored{}, err
-		}
-	}
-	if options.NewKey {
-		if err := o.Format.Require(ctx, message.Format2, "a replay under a new key"); err != nil {
-			return execution.Stored{}, err
-		}
-	}
-	if options.Payload != nil {
-		if err := o.Format.Require(ctx, message.Format3, "a replay with another payload"); err != nil {
-			return execution.Stored{}, err
-		}
-	}
 	stored, err := o.startReplay(ctx, id, by, match, options)
 	if err == nil && !options.DryRun {
 		o.clearing.add(stored.Execution)

@@ -39,10 +39,6 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	} else if err != nil {
 		return r, Rejection{InvalidArgument, err.Error()}
 	}
-	err = o.Format.Require(ctx, message.Format3, "signals")
-	if err != nil {
-		return r, err
-	}
 	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != "", check: req.Check}
 	err = o.confirmRejection(func(load loader) error { return op.run(ctx, load) })
 	Annotate(ctx, op.execution)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -43,10 +42,7 @@ type Task struct {
 // Submit stores an execution and sends its task. created is false if an earlier submission has stored the execution
 // (O1). Even after an error, stored has the execution's id if the execution may exist.
 func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execution.Stored, created bool, err error) {
-	e, entries, err := o.validate(ctx, req)
-	if err == nil && o.EnsureFormat != nil {
-		err = o.EnsureFormat(ctx)
-	}
+	e, entries, err := req.execution(observe.Traceparent(ctx), o.MaxMessage)
 	if err != nil {
 		return stored, false, err
 	}
@@ -102,19 +98,6 @@ func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, caus
 	return stored, false, nil
 }
 
-// validate turns a request into an execution, with an outbox entry for each task.
-func (o *Orchestrator) validate(ctx context.Context, req Submission) (execution.Execution, []execution.Entry, error) {
-	e, entries, err := req.execution(observe.Traceparent(ctx), o.MaxMessage)
-	switch {
-	case err != nil:
-	case !e.RunAt.IsZero():
-		err = o.Format.Require(ctx, message.Format2, "runAt")
-	case req.hasLargeInteger() || slices.ContainsFunc(req.Tasks, Task.hasLargeInteger):
-		err = o.Format.Require(ctx, message.Format2, "an integer beyond 2^53")
-	}
-	return e, entries, err
-}
-
 // Check returns the error with which Submit rejects req whatever the database contains. maxMessage is the
 // orchestrator's MaxMessage.
 func (req Submission) Check(maxMessage int) error {
@@ -122,7 +105,7 @@ func (req Submission) Check(maxMessage int) error {
 	return err
 }
 
-// execution is the part of validate that needs no database.
+// execution turns a request into an execution, with an outbox entry for each task.
 func (req Submission) execution(traceParent string, maxMessage int) (execution.Execution, []execution.Entry, error) {
 	var none execution.Execution
 	e, entries, err := newExecution(req, time.Now().UTC())
@@ -215,8 +198,6 @@ func newParent(id string, req Submission, now time.Time) (execution.Execution, [
 	e.Digits = message.Digits(encoded)
 	return e, entries, err
 }
-
-func (t Task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
 
 // child validates a task, and returns its type, payload and fingerprint as an execution.Child.
 func (t Task) child() (execution.Child, error) {

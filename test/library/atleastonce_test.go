@@ -10,12 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/message"
 	"oneeffect/oneeffecttest"
 )
 
@@ -95,28 +92,6 @@ func TestAtLeastOnce_RedeclaredInDoubt(t *testing.T) {
 				h.expect(time.Minute, test.calls, "handler-changed", "")
 			})
 		}
-	}
-}
-
-func TestAtLeastOnce_RequiresFormat6(t *testing.T) {
-	for name, deploy := range mailForms {
-		inHousehold(t, func(h *household) {
-			_, err := h.claims.UpsertItem(h.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":5}`), nil)
-			h.Must(err)
-			deploy(h, oneeffect.AtLeastOnce(), "sent")
-			h.produce("7", "1")
-			time.Sleep(time.Minute)
-			if stored := h.Search("atLeastOnce"); h.called() != "" || len(stored) > 0 {
-				h.t.Errorf("%s: calls %q and items %q before the upgrade", name, h.called(), stored)
-			}
-			_, err = h.OpenCosmos("operator").Upgrade(h.Context(), message.Format6)
-			h.Must(err)
-			if name == "workflow" {
-				h.expect(time.Minute, "", "FAILED", "WorkflowStopped & taskctl upgrade")
-				h.resubmit("1")
-			}
-			h.expect(6*time.Minute, "sent", "sent", "")
-		})
 	}
 }
 

@@ -15,23 +15,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/message"
 )
-
-func TestChildren_RequireFormat5(t *testing.T) {
-	for children, calls := range map[string]string{"": "", "go:a": "a"} {
-		inHousehold(t, func(h *household) {
-			_, err := h.claims.UpsertItem(h.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":4}`), nil)
-			h.Must(err)
-			h.start(children)
-			h.expect(time.Minute, "", "FAILED", "WorkflowStopped & taskctl upgrade")
-			_, err = h.OpenCosmos("operator").Upgrade(h.Context(), message.Format5)
-			h.Must(err)
-			h.resubmit("1")
-			h.expect(time.Minute, calls, "["+calls+"]", "")
-		})
-	}
-}
 
 // Everything after the start of the step uses the stored list (claim/C36).
 func TestChildren_AnotherListIsAChangedHandler(t *testing.T) {

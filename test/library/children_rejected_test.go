@@ -75,7 +75,7 @@ func TestSuccessors_SkipWhatAnOperatorHasEnded(t *testing.T) {
 		"a grandchild with a signal":     {payload: `[[1,1]]`, signal: []int{1, 1}, verdict: deadletter.Safe, effects: "1", ends: claim.WaitChildren, dead: message.DownstreamRejected},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inDynasty(t, message.Format7, tc.payload, func(d *dynasty) {
+			inDynasty(t, tc.payload, func(d *dynasty) {
 				switch {
 				case tc.resolve != nil:
 					d.Must(errors.Join(d.resolve(tc.resolve...), d.resolve(tc.resolve...)))
@@ -97,7 +97,7 @@ func TestSuccessors_SkipWhatAnOperatorHasEnded(t *testing.T) {
 // A grandchild can be resolved while the sibling of its parent runs (claim/C41).
 func TestSuccessors_SkipWhatWasResolvedWhileSiblingsRan(t *testing.T) {
 	const payload = `[1,[1,1],["sleep"]]`
-	inDynasty(t, message.Format7, payload, func(d *dynasty) {
+	inDynasty(t, payload, func(d *dynasty) {
 		d.Must(errors.Join(d.resolve(1), d.resolve(2, 1)))
 		d.expect(2*time.Minute, "", "FAILED", message.DownstreamRejected)
 		d.replay(payload)
@@ -107,7 +107,7 @@ func TestSuccessors_SkipWhatWasResolvedWhileSiblingsRan(t *testing.T) {
 
 // Once a successor exists, Get names it, and its predecessor can be neither resolved nor cancelled (claim/C41).
 func TestGet_WarnsOfASuccessor(t *testing.T) {
-	inDynasty(t, message.Format7, "[[1]]", func(d *dynasty) {
+	inDynasty(t, "[[1]]", func(d *dynasty) {
 		expect := func(child oneeffect.Ref, id string) {
 			d.t.Helper()
 			info, err := d.worker.Get(d.Context(), child)
@@ -145,7 +145,7 @@ func TestSuccessors_RunACorrectionUnderNewKeys(t *testing.T) {
 	} {
 		for _, change := range []string{"type", "payload"} {
 			t.Run(name+"/"+change, func(t *testing.T) {
-				inDynasty(t, message.Format7, tc.payload, func(d *dynasty) {
+				inDynasty(t, tc.payload, func(d *dynasty) {
 					if tc.asserted != nil {
 						d.edit(tc.asserted, func(c *claim.Claim) { c.ProvenRun = -1 })
 					}

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
@@ -35,10 +33,8 @@ type dynasty struct {
 }
 
 // inDynasty starts the workflow, and lets it come to rest.
-func inDynasty(t *testing.T, format int, payload string, test func(*dynasty)) {
+func inDynasty(t *testing.T, payload string, test func(*dynasty)) {
 	inHousehold(t, func(h *household) {
-		_, err := h.claims.UpsertItem(h.Context(), azcosmos.NewPartitionKeyString("~format"), fmt.Appendf(nil, `{"id":"~format","formatVersion":%d}`, format), nil)
-		h.Must(err)
 		var at process.Settings
 		deps := services.Connect(h.Fixture, &at, "heir")
 		d := &dynasty{household: h, worker: oneeffect.NewWorker(oneeffect.Config{
@@ -132,7 +128,6 @@ func descendant(numbers ...int) oneeffect.Ref {
 func TestSuccessors_RunOnlyWhatWasRejected(t *testing.T) {
 	for name, tc := range map[string]struct {
 		payload       string
-		format        int
 		cancel        []int // an operator gives up this descendant
 		advised       int   // how many replays are advised
 		effects, ends string
@@ -149,16 +144,13 @@ func TestSuccessors_RunOnlyWhatWasRejected(t *testing.T) {
 		"after its wait has timed out":    {payload: `[[1,"listen"]]`},
 		"in its second round":             {payload: `[[1,"restart"]]`},
 		"above one that has slept":        {payload: `[[[1,"nap"]]]`},
-		"under format 5":                  {payload: `[1]`, format: message.Format5, cancel: []int{1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inDynasty(t, cmp.Or(tc.format, message.Format6), tc.payload, func(d *dynasty) {
+			inDynasty(t, tc.payload, func(d *dynasty) {
 				if tc.cancel != nil {
 					d.Must(d.worker.Cancel(d.Context(), descendant(tc.cancel...)))
 					time.Sleep(time.Minute)
 				}
-				_, err := d.OpenCosmos("operator").Upgrade(d.Context(), message.Format6)
-				d.Must(err)
 				for i := 0; i <= tc.advised && d.deadLetters() != ""; i++ {
 					if got := d.advisesReplay(); got != (i < tc.advised) {
 						d.t.Errorf("after %d replays, another is advised: %t", i, got)
@@ -176,11 +168,11 @@ func TestSuccessors_RunOnlyWhatWasRejected(t *testing.T) {
 	}
 }
 
-// Under format 6, no cancel or erase succeeds for a child that a replay may run again (claim/C41).
+// No erase succeeds for a child that a replay may run again, and no cancel for one that it has (claim/C41).
 func TestSuccessors_PreventACancelOrErase(t *testing.T) {
 	const payload = `[0,1,[1]]`
 	for _, replayed := range []bool{true, false} {
-		inDynasty(t, message.Format6, payload, func(d *dynasty) {
+		inDynasty(t, payload, func(d *dynasty) {
 			expect := func(refused bool, sentinel, err error) {
 				d.t.Helper()
 				if (err != nil) != refused || refused && (!errors.Is(err, sentinel) || !strings.Contains(err.Error(), "parent "+parentID)) {
@@ -190,7 +182,6 @@ func TestSuccessors_PreventACancelOrErase(t *testing.T) {
 			rejected := []oneeffect.Ref{descendant(2), descendant(3, 1), descendant(3)}
 			expect(true, oneeffect.ErrEraseRejected, d.worker.Erase(d.Context(), descendant(1)))
 			for _, child := range rejected {
-				expect(true, oneeffect.ErrCancelRejected, d.worker.Cancel(d.Context(), child))
 				expect(true, oneeffect.ErrEraseRejected, d.worker.Erase(d.Context(), child))
 			}
 			if replayed {
@@ -208,7 +199,7 @@ func TestSuccessors_PreventACancelOrErase(t *testing.T) {
 }
 
 func TestErase_CoversFinishedChildrenOfAnEndlessJob(t *testing.T) {
-	inDynasty(t, message.Format6, `[0,1,"again"]`, func(d *dynasty) {
+	inDynasty(t, `[0,1,"again"]`, func(d *dynasty) {
 		d.expect(time.Minute, "0 0", claim.WaitSleeping, "")
 		for i, copies := range []int{0, 0, 1, 2} { // only the current round's results are in the journal
 			child := descendant(i + 1)
@@ -222,7 +213,7 @@ func TestErase_CoversFinishedChildrenOfAnEndlessJob(t *testing.T) {
 }
 
 func TestErase_OfASuccessorNamesItsPredecessor(t *testing.T) {
-	inDynasty(t, message.Format6, "[1]", func(d *dynasty) {
+	inDynasty(t, "[1]", func(d *dynasty) {
 		d.resubmit("[1]")
 		time.Sleep(10 * time.Second)
 		d.Must(d.worker.Erase(d.Context(), oneeffect.Ref{Key: claim.ChildID(parentID, 2)}))

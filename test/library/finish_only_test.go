@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect"
@@ -209,14 +207,6 @@ func TestFinishOnly_IsRejectedWhereItCannotWork(t *testing.T) {
 		"-retry-queue": func(_ *rollback, c *oneeffect.Config) { c.RetryQueue = "" },
 		"-format":      func(_ *rollback, c *oneeffect.Config) { c.Format, c.Key, c.RetryQueue = "", "", "" },
 		"sessions":     func(_ *rollback, c *oneeffect.Config) { c.Queue = "ordered" },
-		"taskctl upgrade": func(r *rollback, _ *oneeffect.Config) {
-			claims, err := r.CosmosSDK("test").NewContainer("oneeffect", "claims")
-			r.Must(err)
-			_, err = claims.UpsertItem(r.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6}`), nil)
-			r.Must(err)
-			// An outage at the start must not let the worker skip the check.
-			r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Client: "worker-1"}, Do: "answer", Status: http.StatusForbidden, Times: 3})
-		},
 	} {
 		inRollback(t, func(r *rollback) {
 			ctx, cancel := context.WithTimeout(r.Context(), time.Minute)

@@ -7,13 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/typestate"
-	"oneeffect/internal/message"
 	"oneeffect/test/support/prose"
 )
 
@@ -112,26 +109,6 @@ func TestLabels_CostNoRequest(t *testing.T) {
 		if items := b.Search(`"labels"`); len(items) != 1 {
 			b.t.Errorf("got labels in %q, want them in one claim", items)
 		}
-	})
-}
-
-func TestLabels_WaitForFormat7WhileTheirTasksRun(t *testing.T) {
-	inBranch(t, func(b *branch) {
-		_, err := b.claims.UpsertItem(b.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6}`), nil)
-		b.Must(err)
-		b.open(byAccount)
-		b.submit("1", "a first")
-		b.submit("2", "b second sleep:1h")
-		b.want("first second", done, claim.WaitSleeping)
-		b.wantAccount(b.ref("2"), "")
-		if b.Log.Count("labels", "taskctl upgrade") != 1 {
-			b.t.Errorf("want one warning that names the fix:\n%s", b.Log)
-		}
-		_, err = b.OpenCosmos("operator").Upgrade(b.Context(), message.Format7)
-		b.Must(err)
-		b.pass(61 * time.Minute)
-		b.wantAccount(b.ref("1"), "")
-		b.wantAccount(b.ref("2"), "b")
 	})
 }
 

@@ -119,11 +119,11 @@ func (p *formerProcess) request(do func() (response string)) error {
 	return nil
 }
 
-func (p *formerProcess) Record(id string) claim.Record                    { return formerRecord{nil, p, id} }
-func (p *formerProcess) RequireFormat(context.Context, int, string) error { return nil }
-func (p *formerProcess) Encode() ([]byte, error)                          { return nil, nil }
-func (p *formerProcess) Message(context.Context, string) ([]byte, error)  { return nil, nil }
-func (p *formerProcess) ReadStored([]byte) (delivery.Dead, error)         { return formerMessage, nil }
+func (p *formerProcess) Record(id string) claim.Record                   { return formerRecord{nil, p, id} }
+func (p *formerProcess) CheckFormat(context.Context) error               { return nil }
+func (p *formerProcess) Encode() ([]byte, error)                         { return nil, nil }
+func (p *formerProcess) Message(context.Context, string) ([]byte, error) { return nil, nil }
+func (p *formerProcess) ReadStored([]byte) (delivery.Dead, error)        { return formerMessage, nil }
 
 func (p *formerProcess) SendStored(context.Context, string, []byte, map[string]string) error {
 	p.woken = true

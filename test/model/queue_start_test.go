@@ -136,8 +136,8 @@ func (c *startCall) SendStart(context.Context, string, string, delivery.Start) e
 	return nil
 }
 
-func (c *startCall) RequireFormat(context.Context, int, string) error { return nil }
-func (c *startCall) Record(string) claim.Record                       { return startRecord{call: c} }
+func (c *startCall) CheckFormat(context.Context) error { return nil }
+func (c *startCall) Record(string) claim.Record        { return startRecord{call: c} }
 
 func (c *startCall) KeyEntries(context.Context, string, string) ([]claim.BusinessKeyEntry, error) {
 	return nil, nil

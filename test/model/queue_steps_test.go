@@ -317,8 +317,8 @@ type queueStore struct {
 	stored claim.Stored
 }
 
-func (q *queueStore) RequireFormat(context.Context, int, string) error { return nil }
-func (q *queueStore) Record(string) claim.Record                       { return queueRecord{store: q} }
+func (q *queueStore) CheckFormat(context.Context) error { return nil }
+func (q *queueStore) Record(string) claim.Record        { return queueRecord{store: q} }
 
 type queueRecord struct {
 	claim.Record

@@ -99,11 +99,6 @@ var authorityMutants = []mutant{
 		"core/worker.TestWorkflow_PatchedContinuesTasksOfTheUnguardedChange",
 	},
 	{
-		"C20", "an edited resubmit repairs below format 3", "core/claim/repair.go",
-		`len(next.Repairs) == 0 ||`, `true ||`,
-		"core/claim.TestRepair_IsAConflictBelowFormat3",
-	},
-	{
 		"E10", "a signal succeeds before the claim has it", "orchestrator/signal.go",
 		`if stored && err != nil {`, `if stored || err != nil {`,
 		"operate/api.TestSignal_RepeatedKeySignalsOnce",

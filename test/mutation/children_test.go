@@ -78,11 +78,6 @@ var childMutants = []mutant{
 		"core/claim.TestRejectedChild_EndsInOneWay",
 	},
 	{
-		"C41", "a rejected child is ended beside workers that would not read that", "core/claim/children_rejected.go",
-		`message.Format7`, `message.Format6`,
-		"core/claim.TestRejectedChild_NeedsFormat7ToEnd",
-	},
-	{
 		"C41", "the children of a successor ignore those of its predecessor", "core/claim/successors.go",
 		`predecessor.Children.Total > 0`, `false`,
 		"../test/library.TestSuccessors_SkipWhatAnOperatorHasEnded",

@@ -3,6 +3,23 @@ package mutation
 // cosmosMutants break the ways in which package cosmos recovers from failed or rejected requests.
 var cosmosMutants = []mutant{
 	{
+		"K12", "a write goes ahead on a database of another format", "azure/cosmos/operation.go",
+		`o.write && !o.format`, `o.write && !o.format && !o.create`,
+		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",
+	},
+	{
+		"K12", "a newer format is accepted", "azure/cosmos/format.go",
+		`version == message.Format`, `version >= message.Format`,
+		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",
+	},
+	{
+		"K12", "a service receives before it knows the format", "service/process/format.go",
+		`err == nil || errors.Is(err, message.ErrUpgradeRequired) {
+			return err`, `err == nil || errors.Is(err, message.ErrUpgradeRequired) {
+			return nil`,
+		"../test/library.TestFormat_OtherVersionStopsEveryService",
+	},
+	{
 		"K11", "the plain form of a patch ignores its condition", "azure/cosmos/patch.go",
 		`if !p.holds(current) || required != nil`, `if required != nil`,
 		"azure/cosmos.TestFallback_RetainsEveryCondition",

@@ -190,8 +190,8 @@ var executionMutants = []mutant{
 		"orchestrator.TestMark_BacklogIsSentOnce",
 	},
 	{
-		"O9", "an execution is marked at format version 2", "orchestrator/mark.go",
-		`o.KnownFormat() >= message.Format3`, `o.KnownFormat() >= message.Format2`,
+		"O9", "a scheduled execution is marked", "orchestrator/mark.go",
+		`e.RunAt.IsZero()`, `true`,
 		"orchestrator.TestMark_IsNotUsed",
 	},
 	{

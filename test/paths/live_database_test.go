@@ -100,7 +100,7 @@ func (r *remote) reset(ctx context.Context, s process.Settings) error {
 			return fmt.Errorf("empty container %s: %w", c.ID, err)
 		}
 	}
-	return r.withStore(ctx, s, (*cosmos.Database).EnsureFormat)
+	return r.withStore(ctx, s, (*cosmos.Database).CheckFormat)
 }
 
 func (r *remote) empty(ctx context.Context, c cosmos.Container) error {

@@ -41,8 +41,6 @@ var valueScenarios = []scenario{
 	{name: "too large in a list", handler: shipThenMail, play: exceedsLimit, want: mailed},
 	{name: "too large in a workflow", handler: shipThenMailOrRecall, play: exceedsLimit, want: mailed},
 	{name: "too large for a condition", needs: needs(conditions), handler: mailIfParcel, play: exceedsLimit, want: mailed},
-	{name: "format 4 in a list", handler: shipThenMail, play: needsUpgrade, want: mailed},
-	{name: "format 4 in a workflow", handler: shipThenMailOrRecall, play: needsUpgrade, want: mailed},
 	{name: "deleted in a list", handler: shipThenMail, play: losesValue((*system).deleteValue), want: mailed},
 	{name: "deleted in a workflow", handler: shipThenMailOrRecall, play: losesValue((*system).deleteValue), want: mailed},
 	{name: "altered", handler: shipThenMail, play: losesValue((*system).alterValue), want: mailed},
@@ -247,18 +245,6 @@ func exceedsLimit(s *system) {
 	s.wantAfter("mail", "parcel-7")
 }
 
-func needsUpgrade(s *system) {
-	s.setFormat(4)
-	replies("ship", result(document(large)))(s)
-	s.wantStopped("mail", 0, fmt.Sprint(large), "taskctl upgrade")
-	_, err := s.resolve("a", resolution{ref: "parcel-7", value: document(large)})
-	s.require(err != nil && strings.Contains(err.Error(), "upgrade"), "a large resolve in format 4: %v", err)
-	s.wantItems(valuePrefix, 0)
-	s.setFormat(5)
-	s.supplyShipment()
-	s.wantAfter("mail", "parcel-7")
-}
-
 func losesValue(lose func(*system)) func(*system) {
 	return func(s *system) {
 		s.shipAndPostponeMail(large)
@@ -309,13 +295,6 @@ func (s *system) requestsFor(order, shipment string) (n int) {
 		}
 	}
 	return n
-}
-
-func (s *system) setFormat(version int) {
-	s.emulators("changes the database format")
-	_, err := s.openClaims().UpsertItem(s.Context(), azcosmos.NewPartitionKeyString("~format"), fmt.Appendf(nil, `{"id":"~format","formatVersion":%d}`, version), nil)
-	s.must(err)
-	s.downtime(time.Second)
 }
 
 // items returns the ids in the claims container that have a prefix.

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
@@ -327,29 +325,5 @@ func TestQueueSignal_WakesAWorkflowWhoseMessageIsOlderThanATasksLifetime(t *test
 		time.Sleep(time.Minute)
 		a.want(claim.StatusCompleted, "1,2")
 		a.wantCount(2, "stored messages", storesMessage)
-	})
-}
-
-func TestQueueSignal_RequiresFormat4(t *testing.T) {
-	inApprovals(t, ordersQueue, func(t *testing.T, a *approvals) {
-		claims, err := a.CosmosSDK("test").NewContainer("oneeffect", "claims")
-		a.Must(err)
-		_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":3}`), nil)
-		a.Must(err)
-		a.sleepDisconnected(0) // reconnect, because the clients have cached the format version
-		a.op.Bus, a.op.Claims = a.bus, a.db.Claims()
-		a.worker("worker-1")
-		a.order()
-		letter := a.inspectDead("orders")[0]
-		if err := a.trySignal("first", "1"); !errors.Is(err, message.ErrUpgradeRequired) || !strings.Contains(letter.Description, `run "taskctl upgrade"; then replay`) {
-			t.Fatalf("the signal: %v; the dead letter: %s", err, letter.Description)
-		}
-		a.wantCount(0, "stored messages", storesMessage)
-		_, err = a.db.Upgrade(t.Context(), message.Format4)
-		a.Must(err)
-		a.resubmit(a.source, letter, deadletter.ReplayOptions{})
-		time.Sleep(time.Minute)
-		a.signal("first", "1")
-		a.want(claim.StatusCompleted, "1")
 	})
 }

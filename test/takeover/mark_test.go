@@ -45,7 +45,7 @@ func TestMarkDone_CostsOneWritePerKey(t *testing.T) {
 		if requests[true] != 200 || requests[false] > 20 {
 			t.Errorf("got %d writes and %d other requests, want 200 and a few", requests[true], requests[false])
 		}
-		if format, err := db.StoredFormat(t.Context()); format != message.LatestFormat {
+		if format, err := db.Format(t.Context()); format != message.Format {
 			t.Errorf("got format %d, %v, want the latest", format, err)
 		}
 		f.Hub.Jump(386 * 24 * time.Hour)
@@ -64,7 +64,7 @@ func TestMarkDone_OutlastsThrottlingAndLostResponses(t *testing.T) {
 				Times: times, Probability: probability,
 			})
 		}
-		f.Must(db.EnsureFormat(t.Context()))
+		f.Must(db.CheckFormat(t.Context()))
 		throttle("create", 500, 0)
 		throttle("create", 0, 0.3)
 		f.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create"}, When: "after", Do: "drop", Times: 10})

@@ -27,19 +27,15 @@ func (s *ClaimStore) Record(id string) claim.Record {
 	return &claimRecord{d: s.d, id: id, key: azcosmos.NewPartitionKeyString(id)}
 }
 
-// RequireFormat calls [Database.RequireFormat].
-func (s *ClaimStore) RequireFormat(ctx context.Context, required int, feature string) error {
-	return s.d.RequireFormat(ctx, required, feature)
-}
+// CheckFormat calls [Database.CheckFormatIfAny], because the dead letters of projections have no claims.
+func (s *ClaimStore) CheckFormat(ctx context.Context) error { return s.d.CheckFormatIfAny(ctx) }
 
 // ErrNoClock reports that responses have no Date header. Without it no lease can be seen
 // to expire, so a process that relies on leases must not start (K4).
 var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
-// CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. Any other
-// error means that a request failed.
-//
-// CheckClock runs when a worker starts. So it also calls EnsureFormat, which must precede the worker's first write.
+// CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. It then
+// calls [Database.CheckFormat]. Any other error means that a request failed.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	o, err := s.d.readClock(ctx, "startup.check")
 	switch {
@@ -48,7 +44,7 @@ func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	case o.date == "":
 		return fmt.Errorf("%w: the response has no Date header: configure gateways and proxies to forward it", ErrNoClock)
 	}
-	return s.d.EnsureFormat(ctx)
+	return s.d.CheckFormat(ctx)
 }
 
 // readClock reads an item, which need not exist, for the Date header that the returned operation then has.

@@ -38,6 +38,9 @@
 //	    minutes. The fallback uses simpler requests, and enforces the same conditions. It is switched on
 //	    when it succeeds right after one rejection or one wrongly returned 412, or after three
 //	    consecutive 500 or 501 responses. The fallback never repeats a write whose outcome is unknown.
+//	K12 No item is written before the database is known to have the version message.Format. That version is
+//	    a new database's first item, and only Upgrade changes it. A projection's writes go ahead if there is no claims
+//	    container to ask, or no role to ask it.
 //
 // K7 works around the SDK, which reads the account document (GET /) before its first
 // request. That read can take a minute and ignores the caller's context. If it fails,
@@ -118,7 +121,6 @@ type Options struct {
 type Database struct {
 	options   Options
 	sessions  sessions // session tokens, by execution ID
-	format    formatCache
 	callers   callerCache
 	forms     forms
 	clock     storeclock.Clock
@@ -126,6 +128,8 @@ type Database struct {
 	transfers chan struct{} // a semaphore; see transferValue
 	traces    bool          // tracing is enabled
 
+	formatChecked  atomic.Bool                      // see CheckFormat
+	formatAbsent   atomic.Bool                      // see CheckFormatIfAny
 	labelIndexSeen atomic.Pointer[time.Time]        // see requireLabelIndex
 	lastScopes     atomic.Pointer[[]registry.Scope] // see Finder.LastScopes
 

@@ -87,8 +87,8 @@ func (d *Database) Containers() []string {
 var ErrDiffers = errors.New("the database configuration differs from the required one")
 
 // Setup creates missing containers if it has an account key, and then compares all containers with their required
-// definitions (Table). ErrDiffers lists every difference; existing containers are not changed. Setup also stores a
-// database format version if there is none.
+// definitions (Table). ErrDiffers lists every difference; existing containers are not changed. Setup then calls
+// CheckFormat.
 func (d *Database) Setup(ctx context.Context) error {
 	if d.options.Key != "" {
 		if err := d.create(ctx); err != nil {
@@ -102,7 +102,7 @@ func (d *Database) Setup(ctx context.Context) error {
 	if len(o.Differences) > 0 {
 		return fmt.Errorf("%w:\n%w", ErrDiffers, errors.Join(o.Differences...))
 	}
-	return d.EnsureFormat(ctx)
+	return d.CheckFormat(ctx)
 }
 
 func (d *Database) create(ctx context.Context) error {

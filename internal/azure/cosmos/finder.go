@@ -54,9 +54,6 @@ func (f Finder) AddScopes(ctx context.Context, scopes []registry.Scope) error {
 	if err != nil || complete(stored) {
 		return err
 	}
-	if err := f.d.requireFormatMarker(ctx); err != nil {
-		return err
-	}
 	_, err = f.scopeList().modify(ctx, func(list *storedList[registry.Scope]) (changed bool) {
 		if complete(list.entries) { // concurrent starts add the same scope
 			return false

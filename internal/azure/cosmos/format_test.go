@@ -1,165 +1,206 @@
 package cosmos_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/azure/cosmos"
+	"oneeffect/internal/core/receipt"
+	"oneeffect/internal/core/typestate"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
+	"oneeffect/test/support/prose"
 )
 
-// newUnmarkedWorld returns a database without a format version, as Bicep or release 0.1.0 creates it. Each of
-// the named containers has one item.
-func newUnmarkedWorld(t *testing.T, used ...string) *world {
+// worldOfFormat returns a database whose client has made no request. With version 0 it is empty, as Bicep creates it. With
+// version 1 it has a claim but no version, as release 0.1.0 leaves it.
+func worldOfFormat(t *testing.T, version int) *world {
 	t.Helper()
 	w := newWorld(t)
-	if _, err := w.sdk("claims").DeleteItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), "~format", nil); err != nil {
-		t.Fatal(err)
+	_, err := w.sdk("claims").DeleteItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), "~format", nil)
+	w.Must(err)
+	if version == 1 {
+		_, err = w.sdk("claims").CreateItem(t.Context(), azcosmos.NewPartitionKeyString("old"), []byte(`{"id":"old"}`), nil)
+		w.Must(err)
+	} else if version > 1 {
+		w.SetFormat(version)
 	}
-	for _, container := range used {
-		if _, err := w.sdk(container).CreateItem(t.Context(), azcosmos.NewPartitionKeyString("old"), []byte(`{"id":"old","executionId":"old","ttl":60}`), nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.db.Close()
 	w.db = w.open(nil)
 	return w
 }
 
-func wantFormat(t *testing.T, db *cosmos.Database, want int) {
-	t.Helper()
-	if got, err := db.Format(t.Context(), message.LatestFormat); got != want || err != nil {
-		t.Fatalf("format version %d, %v; want %d", got, err, want)
+func (w *world) wantFormat(want int) {
+	w.t.Helper()
+	if got, err := w.open(nil).Format(w.Context()); got != want || err != nil {
+		w.t.Errorf("format version %d, %v; want %d", got, err, want)
 	}
 }
 
-func TestFormat_EmptyDatabaseStartsAndStaysAt7(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newUnmarkedWorld(t)
-		if err := w.db.Claims().CheckClock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.db.Claims().Record("a").Create(t.Context(), sample("a")); err != nil {
-			t.Fatal(err)
-		}
-		wantFormat(t, w.open(nil), 7)
-		time.Sleep(time.Hour)
-		w.wire.reset()
-		wantFormat(t, w.db, 7)
-		w.wire.wantOperations(t, 0)
-	})
+// firstWrites has a write to each container, and one for each way in which a store sends its requests.
+var firstWrites = map[string]func(context.Context, *cosmos.Database) error{
+	"claim": func(ctx context.Context, db *cosmos.Database) error {
+		_, err := db.Claims().Record("a").Create(ctx, sample("a"))
+		return err
+	},
+	"execution": func(ctx context.Context, db *cosmos.Database) error {
+		e, entry := sampleExecution("a")
+		_, err := db.Executions().Create(ctx, e, entry)
+		return err
+	},
+	"pause": func(ctx context.Context, db *cosmos.Database) error {
+		return db.Types().SetPause(ctx, typestate.Pause{Type: "a", Paused: true})
+	},
+	"registration": func(ctx context.Context, db *cosmos.Database) error {
+		return db.Registrar(registry.Setup{Queue: "orders"}, "w", "v1").Renew(ctx)
+	},
+	"receipt": func(ctx context.Context, db *cosmos.Database) error { return writeReceipt(ctx, db, "k") },
 }
 
-func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
-	for _, container := range []string{"claims", "executions"} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newUnmarkedWorld(t, container)
-			if err := w.db.Setup(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Hour) // the old item expires; the format must stay 1 although the database is empty again
-			api := w.open(nil)
-			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
-				t.Fatalf("got %v, want ErrUpgradeRequired", err)
-			}
-			w.wire.reset()
-			for range 100 {
-				wantFormat(t, w.db, 1)
-			}
-			w.wire.wantOperations(t, 1)
-			for _, want := range []bool{true, false} {
-				if changed, err := w.open(nil).Upgrade(t.Context(), message.LatestFormat); changed != want || err != nil {
-					t.Fatalf("Upgrade = %v, %v; want %v", changed, err, want)
-				}
-			}
-			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); err != nil {
-				t.Error(err)
-			}
-			time.Sleep(cosmos.FormatRefresh)
-			wantFormat(t, w.db, 7)
+func writeReceipt(ctx context.Context, db *cosmos.Database, key string) error {
+	return db.Webhooks().Reject(ctx, "order-7", receipt.Receipt{Key: key, Outcome: receipt.OutcomeApplied, TTL: 60})
+}
+
+// The version is a new database's first item, whichever write comes first, and later writes do not read it (cosmos/K12).
+func TestFormat_FirstWriteGivesAnEmptyDatabaseVersion7(t *testing.T) {
+	for name, write := range firstWrites {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := worldOfFormat(t, 0)
+				w.wantFormat(0)
+				w.Must(write(t.Context(), w.db))
+				w.wantFormat(7)
+				time.Sleep(time.Hour)
+				w.wire.reset()
+				w.Must(writeReceipt(t.Context(), w.db, "later"))
+				w.wire.wantOperations(t, 1)
+			})
 		})
 	}
 }
 
-func TestFormat_Version2IsPolledOnlyFor3(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newUnmarkedWorld(t)
-		if _, err := w.sdk("claims").CreateItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":2,"ttl":-1}`), nil); err != nil {
-			t.Fatal(err)
-		}
-		if err := w.db.Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Hour)
-		w.wire.reset()
-		version, err := w.db.Format(t.Context(), message.Format2)
-		if err := errors.Join(err, w.db.EnsureFormat(t.Context()), w.db.RequireFormat(t.Context(), message.Format2, "runAt")); err != nil || version != 2 {
-			t.Fatalf("version %d, %v", version, err)
-		}
-		w.wire.wantOperations(t, 0)
-		for range 100 {
-			wantFormat(t, w.db, 2)
-		}
-		w.wire.wantOperations(t, 1)
-		err = w.db.RequireFormat(t.Context(), message.Format3, "signals")
-		if !errors.Is(err, message.ErrUpgradeRequired) || !regexp.MustCompile(`signals.*version 3.*version 2`).MatchString(err.Error()) {
-			t.Errorf("got %v, want ErrUpgradeRequired with the feature and both versions", err)
-		}
-		if changed, err := w.open(nil).Upgrade(t.Context(), message.LatestFormat); !changed || err != nil {
-			t.Fatalf("Upgrade = %v, %v", changed, err)
-		}
-		time.Sleep(cosmos.FormatRefresh)
-		var callers sync.WaitGroup
-		// Call Format concurrently. While one caller reads the new version, the others must not get the cached one.
-		for range 4 {
-			callers.Go(func() {
-				if version, err := w.db.Format(t.Context(), message.Format3); version != 7 || err != nil {
-					t.Errorf("version %d, %v after the upgrade", version, err)
+// Another version rejects every write, and only Upgrade changes it (cosmos/K12).
+func TestFormat_OtherVersionRejectsEveryWrite(t *testing.T) {
+	for version, fix := range map[int]string{1: "taskctl upgrade", 2: "taskctl upgrade", 6: "taskctl upgrade", 8: "newer release"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := worldOfFormat(t, version)
+			stored := w.Search(`"id"`)
+			for name, write := range firstWrites {
+				err := write(t.Context(), w.db)
+				if !errors.Is(err, message.ErrUpgradeRequired) || !errors.Is(err, message.ErrTransient) || !prose.Names(err.Error(), fmt.Sprint("format ", version, " & ", fix)) {
+					t.Errorf("version %d, %s: %v", version, name, err)
 				}
-			})
-		}
-		callers.Wait()
+			}
+			if err := w.db.Setup(t.Context()); !errors.Is(err, message.ErrUpgradeRequired) {
+				t.Errorf("version %d: Setup returned %v", version, err)
+			}
+			if now := w.Search(`"id"`); !slices.Equal(now, stored) {
+				t.Errorf("version %d: the items were %q, and are %q", version, stored, now)
+			}
+			w.wantFormat(version)
+
+			changed, err := w.open(nil).Upgrade(t.Context())
+			if w.wantFormat(max(version, 7)); version > 7 {
+				if changed || !errors.Is(err, message.ErrUpgradeRequired) {
+					t.Errorf("version %d: Upgrade returned %t, %v", version, changed, err)
+				}
+				return
+			}
+			again, errAgain := w.open(nil).Upgrade(t.Context())
+			if w.Must(errors.Join(err, errAgain)); !changed || again {
+				t.Errorf("version %d: the upgrade changed it: %t, and its repeat: %t", version, changed, again)
+			}
+			for _, write := range firstWrites {
+				w.Must(write(t.Context(), w.db))
+			}
+		})
+	}
+}
+
+// A process must not take a new database for one of release 0.1.0 because another process has just begun to use it.
+func TestFormat_AnotherProcessStartsFirst(t *testing.T) {
+	for _, operation := range []string{"query", "create"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := worldOfFormat(t, 0)
+			held := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Client: "worker-1", Operation: operation}, Do: "hold", Times: 1})
+			checked := make(chan error)
+			go func() { checked <- w.db.CheckFormat(t.Context()) }()
+			w.WaitReached(held)
+			w.Must(firstWrites["claim"](t.Context(), w.OpenCosmos("other")))
+			w.Release(held, "go")
+			w.Must(<-checked)
+		})
+	}
+}
+
+func TestFormat_UpgradeIsSeenThroughALaggingReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := worldOfFormat(t, 6)
+		w.Must(w.Hub.SetLag("claims", control.Lag{Commits: 1}))
+		_, err := w.OpenCosmos("taskctl").Upgrade(t.Context())
+		w.Must(errors.Join(err, w.db.CheckFormat(t.Context())))
 	})
 }
 
-// workerRole denies access to the items of the executions container.
-func (w *world) workerRole(o *cosmos.Options) {
+// If the response to the version's write is lost, the caller's own write is known not to be applied (cosmos/K1).
+func TestFormat_LostResponseIsNoUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := worldOfFormat(t, 0)
+		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~format"}, When: "after", Do: "drop", Times: 1})
+		if err := firstWrites["claim"](t.Context(), w.db); !errors.Is(err, message.ErrTransient) || errors.Is(err, message.ErrUnknown) {
+			t.Errorf("got %v", err)
+		}
+		w.Must(firstWrites["claim"](t.Context(), w.db))
+	})
+}
+
+// A deployment with only projections may have no claims container, or no role on it. It asks once.
+func TestFormat_ProjectionNeedsNoClaimsContainer(t *testing.T) {
+	for name, change := range map[string]func(*world, *cosmos.Options){
+		"no container": func(_ *world, o *cosmos.Options) { o.Containers.Claims = "absent" },
+		"no role":      func(w *world, o *cosmos.Options) { w.deny(o, "claims") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				db := w.open(func(o *cosmos.Options) { change(w, o) })
+				w.Must(writeReceipt(t.Context(), db, "first"))
+				w.wire.reset()
+				w.Must(writeReceipt(t.Context(), db, "second"))
+				w.wire.wantOperations(t, 1)
+				wantError(t, firstWrites["execution"](t.Context(), db), message.ErrRefused)
+			})
+		})
+	}
+}
+
+// deny removes the role on the items of a container.
+func (w *world) deny(o *cosmos.Options, container string) {
 	o.Transport = &wire{next: w.wire, fail: func(r *http.Request) (*http.Response, error) {
-		if strings.Contains(r.URL.Path, "/executions/docs") {
+		if strings.Contains(r.URL.Path, "/"+container+"/docs") {
 			return respondWith(http.StatusForbidden, "5301", "")(r)
 		}
 		return nil, nil
 	}}
 }
 
-func TestFormat_WorkerLeavesTheDecisionToTheOrchestrator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newUnmarkedWorld(t)
-		worker := w.open(w.workerRole)
-		wantFormat(t, worker, 1)
-		wantFormat(t, w.db, 7)
-		time.Sleep(cosmos.FormatRefresh)
-		wantFormat(t, worker, 7)
-	})
-}
-
 func TestFormat_WorkerOnlyDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
-		worker := w.open(func(o *cosmos.Options) { w.workerRole(o); o.ClaimsOnly = true })
+		worker := w.open(func(o *cosmos.Options) { w.deny(o, "executions"); o.ClaimsOnly = true })
 		if err := worker.Setup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		wantFormat(t, worker, 7)
+		w.wantFormat(7)
 		if o, err := w.db.Observe(t.Context()); err != nil || len(o.Differences) != 3 {
 			t.Errorf("want three missing containers, got %v, %v", o.Differences, err)
 		}

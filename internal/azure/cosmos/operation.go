@@ -27,6 +27,7 @@ type operation struct {
 	id     string // the object's ID, unless name includes it
 	write  bool
 	create bool       // the operation is a create, so a 404 means that the container is missing
+	format bool       // the operation writes the format version, and so is exempt from its check (K12)
 	body   []byte     // the request's body, if known; lets net/http send headers and body in one write
 	feed   *feedStart // set on a read of the change feed
 
@@ -157,6 +158,14 @@ func (d *Database) onItems(ctx context.Context, o *operation, container string, 
 
 // onContainer runs an operation through d.do. The callback receives the SDK's client of the named container.
 func (d *Database) onContainer(ctx context.Context, o *operation, name string, send request) error {
+	if o.write && !o.format && !d.formatChecked.Load() {
+		limited, cancel := message.Within(ctx, d.options.Timeout) // one timeout covers the check and the write (K3)
+		defer cancel()
+		if err := d.checkFormatFor(limited, name); err != nil {
+			return fmt.Errorf("%s: %w", o, err)
+		}
+		ctx = limited
+	}
 	o.container, o.claim = name, name == d.options.Containers.Claims
 	err := d.do(ctx, o, func(ctx context.Context, c *connection) (err error) {
 		items := c.items[name]

@@ -181,9 +181,6 @@ func (f Finder) ReserveSearch(ctx context.Context, consumer string, interval tim
 	if stored, err := searches.read(ctx); err != nil || !due(stored.entries, stored.at) {
 		return false, err
 	}
-	if err := f.d.requireFormatMarker(ctx); err != nil {
-		return false, err
-	}
 	err = searches.update(ctx, func(all []overdueSearch, now time.Time) []overdueSearch {
 		if reserved = due(all, now); reserved {
 			all = append(slices.DeleteFunc(all, own), overdueSearch{consumer, now})

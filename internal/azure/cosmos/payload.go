@@ -38,11 +38,11 @@ type executionDocument struct {
 
 	KeyDocument bool `json:"keyDocument,omitzero"`
 
-	// These require format version 2.
+	// Format version 1 has neither field: it stores the payloads and all children in this document.
 	SeparatePayload bool `json:"separatePayload,omitzero"`
 	ChildGroups     int  `json:"partGroups,omitzero"` // how many extra documents (childGroup) hold the results of the child executions
 
-	// UnsentRun and MarkedETag store the unsent mark: see execution.Stored. They require format version 3.
+	// UnsentRun and MarkedETag store the unsent mark: see execution.Stored.
 	UnsentRun  int            `json:"unsentRun,omitzero"`
 	MarkedETag execution.ETag `json:"markedETag,omitzero"`
 }
@@ -104,19 +104,10 @@ func (s *ExecutionStore) documents(ctx context.Context, d executionDocument) (ma
 	if slices.Max(d.Numbers) == "" {
 		d.Numbers = nil
 	}
-	// Read the database's format only for a large execution. A small one is stored the same way in formats 1 and 2.
-	format := message.Format1
-	if size > maxInlinePayload || len(e.Children) > execution.GroupSize {
-		if format, err = s.d.Format(ctx, message.Format2); err != nil {
-			return nil, nil, err
-		}
+	if companions, err = d.newChildGroups(); err != nil {
+		return nil, nil, err
 	}
-	if format >= message.Format2 {
-		if companions, err = d.newChildGroups(); err != nil {
-			return nil, nil, err
-		}
-	}
-	if format >= message.Format2 && size > maxInlinePayload {
+	if size > maxInlinePayload {
 		separate, err := encode(d.takePayloads())
 		if err != nil {
 			return nil, nil, err

@@ -2,6 +2,7 @@ package cosmos_test
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -45,32 +46,25 @@ func FuzzPayload_SurvivesTheStore(f *testing.F) {
 	})
 }
 
-func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
+// Database format 1 stores a large payload, and the results of any number of children, in the execution's own document.
+func TestFormat1_ExecutionsInOneDocumentStillOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newUnmarkedWorld(t, "claims")
-		children := make([]execution.Child, 12)
-		children[11].Payload = fmt.Appendf(nil, `[10.50,%q]`, strings.Repeat("x", 20_000))
-		e, entries, err := execution.NewParent("e1", children, "sha256:00", time.Now().UTC())
-		if err == nil {
-			_, err = w.db.Executions().Create(t.Context(), e, entries...)
-		}
-		if err == nil {
-			_, err = w.db.Upgrade(t.Context(), message.LatestFormat)
-		}
-		if err != nil {
-			t.Fatal(err)
+		w := newWorld(t)
+		for id, file := range map[string]string{"e1": "format1-fan-out.json", "e2": "format1-large-payload.json"} {
+			document, err := os.ReadFile("testdata/" + file)
+			w.Must(err)
+			_, err = w.sdk("executions").CreateItem(t.Context(), azcosmos.NewPartitionKeyString(id), document, nil)
+			w.Must(err)
 		}
 		joined, note, _ := execution.FirstJoin("e1", execution.Child{ExecutionID: "e1:11", Status: execution.Completed, Run: 1}, time.Now().UTC())
-		if _, err := w.db.Executions().Join(t.Context(), "e1", joined, note); err != nil {
-			t.Fatal(err)
+		_, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
+		w.Must(err)
+		payload, last := fmt.Sprintf(`[10.50,%q]`, strings.Repeat("x", 8200)), w.load("e1").Execution.Children[11]
+		if last.Status != execution.Completed || string(last.Payload) != payload {
+			t.Errorf("the last child is %s, with the payload %.20s", last.Status, string(last.Payload))
 		}
-		raw, err := w.sdk("executions").ReadItem(t.Context(), azcosmos.NewPartitionKeyString("e1"), "e1", nil)
-		var old execution.Execution // decode the raw document directly, as oneeffect's first release does
-		if err != nil || json.Unmarshal(raw.Value, &old) != nil || old.Children[11].Status != execution.Completed || !strings.HasPrefix(string(old.Children[11].Payload), `[10.5,"xx`) {
-			t.Errorf("stored as %.2000s (%v)", raw.Value, err)
-		}
-		if got := w.load("e1").Execution.Children[11].Payload; string(got) != string(children[11].Payload) {
-			t.Errorf("loaded as %.20s", string(got))
+		if got := string(w.load("e2").Execution.Payload); got != payload {
+			t.Errorf("the payload is %.20s", got)
 		}
 	})
 }

@@ -39,9 +39,6 @@ func (s *RateStore) UpdateSchedule(ctx context.Context, taskType string, change 
 	defer cancel()
 	item := s.item(taskType)
 	list, err := item.read(ctx)
-	if err == nil && list.etag == "" {
-		err = s.d.requireFormatMarker(ctx)
-	}
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (d *Database) Active(ctx context.Context, source string) (registry.Fleet, [
 
 func (d *Database) fleetOf(ctx context.Context, stored storedWorkers) (fleet registry.Fleet, err error) {
 	fleet = stored.Fleet(stored.at).In(d.options.Namespace)
-	fleet.Format, err = d.StoredFormat(ctx)
+	fleet.Format, err = d.Format(ctx)
 	return fleet, err
 }
 
@@ -150,9 +150,6 @@ func (r *Registrar) Exit(ctx context.Context) error {
 // the item grow, so removing entries here is enough to limit its size.
 func (r *Registrar) join(ctx context.Context) error {
 	stored, err := r.d.readWorkers(ctx)
-	if err == nil && stored.etag == "" {
-		err = r.d.requireFormatMarker(ctx)
-	}
 	if err != nil {
 		return err
 	}
@@ -169,22 +166,6 @@ func (r *Registrar) join(ctx context.Context) error {
 		// Another worker wrote first, so add only this worker's entry. When workers start together, the one whose
 		// write succeeds removes the obsolete entries.
 		return r.patch(ctx)
-	}
-	return err
-}
-
-// requireFormatMarker fails until the database has a recorded format version. Call it before writing a bookkeeping
-// item, such as "~workers", to the claims container. Every release treats a database with items but no version as
-// version 1. Writing the item first would therefore give a new database the oldest format.
-func (d *Database) requireFormatMarker(ctx context.Context) error {
-	err := d.EnsureFormat(ctx)
-	if err != nil || d.KnownFormat() >= message.Format2 {
-		return err
-	}
-	// The cache may hold version 1 only as an assumption, so check that the database really stores a version.
-	version, err := d.StoredFormat(ctx)
-	if err == nil && version == 0 {
-		return errors.New("the database has no format version yet: start the orchestrator, or run taskctl setup")
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // repairDocument stores the payload with which an operator has replaced a failed task's payload. The original
-// payload stays stored too. The document requires format version 3, and never changes.
+// payload stays stored too. The document never changes.
 type repairDocument struct {
 	companion
 	Text string `json:"text"` // JSON as text, because Cosmos DB would rewrite its numbers

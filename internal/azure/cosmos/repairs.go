@@ -21,9 +21,6 @@ func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (s
 		// Workers that run only projections have no claims container. The digest is then accepted without being stored.
 		return digest, err
 	}
-	if err := f.d.requireFormatMarker(ctx); err != nil {
-		return "", err
-	}
 	repairs := &listItem[reservedRepair]{d: f.d, id: "~repairs"}
 	err = repairs.update(ctx, func(all []reservedRepair, _ time.Time) []reservedRepair {
 		if i := slices.IndexFunc(all, func(r reservedRepair) bool { return r.DeadLetter == deadLetter }); i >= 0 {

@@ -101,14 +101,8 @@ func (s *TypeStore) withoutLostBreakers(ctx context.Context, reports []typestate
 	return reports
 }
 
-// SetPause pauses or resumes a type. It is safe to repeat. A pause requires format
-// version 2, because older workers would ignore it.
+// SetPause pauses or resumes a type. It is safe to repeat.
 func (s *TypeStore) SetPause(ctx context.Context, p typestate.Pause) error {
-	if p.Paused {
-		if err := s.pauses.d.RequireFormat(ctx, message.Format2, "pause"); err != nil {
-			return err
-		}
-	}
 	p.By, p.Reason = message.Line(p.By), message.Line(p.Reason)
 	return s.pauses.update(ctx, func(pauses []typestate.Pause, now time.Time) []typestate.Pause {
 		before := typestate.States{Pauses: pauses}.Pause(p.Type)

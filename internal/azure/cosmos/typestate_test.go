@@ -12,7 +12,6 @@ import (
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 )
 
 func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
@@ -43,15 +42,6 @@ func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		if s, err = store.States(t.Context()); err != nil || len(s.Reports) != 0 || !s.Paused("t1") {
 			t.Errorf("later states are %+v, %v", s, err)
-		}
-	})
-}
-
-func TestTypeStore_PauseRequiresFormat2(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		err := newUnmarkedWorld(t, "claims").db.Types().SetPause(t.Context(), typestate.Pause{Type: "a", Paused: true})
-		if !errors.Is(err, message.ErrUpgradeRequired) {
-			t.Errorf("error is %v", err)
 		}
 	})
 }

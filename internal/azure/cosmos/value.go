@@ -77,9 +77,6 @@ func (r *claimRecord) Now() time.Time { return dateOf(r.date) }
 
 // StoreValue creates the item. An upsert that arrived late could undo an extension.
 func (r *claimRecord) StoreValue(ctx context.Context, digest string, value []byte, retention time.Duration) (time.Time, error) {
-	if err := r.d.RequireFormat(ctx, message.Format5, fmt.Sprintf("a result of %d bytes", len(value))); err != nil {
-		return time.Time{}, err
-	}
 	o := &operation{name: "store value", id: valueItem(r.id, digest), write: true, create: true}
 	err := r.d.transferValue(ctx, func() error {
 		packed, err := compress(value)

@@ -90,14 +90,14 @@ func reading(expression string) string {
 	return `request: {url: "http://h/{{ ` + expression + ` }}"}, idempotency: {honoured: true}`
 }
 
-func TestWorkflow_OnlyWhenAndCompensateNeedFormat3(t *testing.T) {
-	for fields, want := range map[string]int{"": message.Format1, ", when: true": message.Format3, ", compensate: {" + aCall + "}": message.Format3} {
+func TestWorkflow_OnlyWhenAndCompensateMakeOne(t *testing.T) {
+	for fields, want := range map[string]bool{"": false, ", when: true": true, ", compensate: {" + aCall + "}": true} {
 		loaded, err := Load("f", strings.NewReader(stepsFile("name: a, "+aCall+fields, "name: b, "+aCall)), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := loaded.Handlers[0].Format(); got != want {
-			t.Errorf("%q requires format %d, want %d", fields, got, want)
+		if got := loaded.Handlers[0].Workflow != nil; got != want {
+			t.Errorf("%q makes a workflow: %t, want %t", fields, got, want)
 		}
 	}
 }

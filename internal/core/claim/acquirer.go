@@ -61,9 +61,9 @@ func (a *acquirer) round(ctx context.Context, read bool) (State, error) {
 		a.last = cmp.Or(a.manager.finishMove(ctx, current), message.ErrConflict)
 		return a.repeat("move the signals of")
 	}
-	next, state, write, err := a.decide(ctx, current)
-	if err != nil || !write {
-		return state, err
+	next, state, write := a.decide(current)
+	if !write {
+		return state, nil
 	}
 	state.Claim, a.last = a.write(ctx, current, next)
 	if a.last != nil {
@@ -95,28 +95,19 @@ func (a *acquirer) acquired(current *Stored) bool {
 	return current != nil && AcquiredBy(current.Claim, a.owner)
 }
 
-// decide returns the decision of Acquire, unless the database's format, this process's other tasks or a lagging
-// replica rule out its write.
-func (a *acquirer) decide(ctx context.Context, current *Stored) (Claim, State, bool, error) {
+// decide returns the decision of Acquire, unless this process's other tasks or a lagging replica rule out its write.
+func (a *acquirer) decide(current *Stored) (Claim, State, bool) {
 	old, age := current.claim()
 	next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
-	err := a.manager.permitsRepair(ctx, old, &next)
-	if errors.Is(err, message.ErrUpgradeRequired) {
-		// Decide again without the repair, which rejects the new payload as a reused key.
-		a.req.Repair, err = nil, nil
-		next, state, write = Acquire(old, age, a.req, a.owner, a.manager.Policy)
-	}
 	switch {
-	case err != nil:
-		return next, State{}, false, fmt.Errorf("acquire claim %s: %w", a.req.ID, err)
 	case write && state.Kind == Acquired && a.req.Shared && a.manager.runsAlone(old, &next):
-		return next, State{Kind: Busy, Reason: WaitAlone, Claim: *old}, false, nil
+		return next, State{Kind: Busy, Reason: WaitAlone, Claim: *old}, false
 	case write && current != nil && current.ETag == a.conflicted:
 		// A write has already conflicted with this ETag, so a lagging replica has returned an outdated claim. Another
 		// worker has written since, so report Busy instead of reading in a loop.
-		return next, State{Kind: Busy, Wait: clockResolution, Claim: current.Claim}, false, nil
+		return next, State{Kind: Busy, Wait: clockResolution, Claim: current.Claim}, false
 	}
-	return next, state, write, nil
+	return next, state, write
 }
 
 // write stores next on the condition that the stored claim is still current, and returns what it has sent.

@@ -20,7 +20,6 @@ type Attachments interface {
 	// Now returns the time of the last response for the claim itself.
 	Now() time.Time
 	// StoreValue stores a value for the given retention, and returns when it expires. It extends a value that exists.
-	// The error is message.ErrUpgradeRequired below database format 5.
 	StoreValue(ctx context.Context, digest string, value []byte, retention time.Duration) (until time.Time, err error)
 	// ExtendValue makes a value last for the given retention. It never shortens a value's life, however late it is applied.
 	ExtendValue(ctx context.Context, digest string, retention time.Duration) (until time.Time, err error)
@@ -55,7 +54,7 @@ func (l *Lease) StoreValue(ctx context.Context, value []byte) (v message.LargeVa
 	c, v := l.Claim(), message.LargeValueOf(value)
 	for round := 1; ; round++ {
 		v.Until, err = l.manager.Store.Record(c.ID).StoreValue(ctx, v.Digest, value, c.retention())
-		if err == nil || errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrUpgradeRequired) || pause(ctx, round) != nil {
+		if err == nil || errors.Is(err, message.ErrRefused) || pause(ctx, round) != nil {
 			return v, err
 		}
 	}

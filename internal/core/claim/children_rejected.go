@@ -29,8 +29,8 @@ func (m *Manager) MakeFinal(ctx context.Context, c Claim, by Cancellation) (_ Cl
 	if err != nil || !use.Needed && !use.Replaced {
 		return c, false, err
 	}
-	if why, err := m.whyNotEnded(ctx, use); why != "" || err != nil {
-		return c, false, notFinal(why, err)
+	if use.Replaced {
+		return c, false, notFinal(use)
 	}
 	c, err = m.updatePrimary(ctx, c.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
 		switch {
@@ -39,7 +39,7 @@ func (m *Manager) MakeFinal(ctx context.Context, c Claim, by Cancellation) (_ Cl
 		case current.Status == StatusCompleted:
 			return *current, false, ErrCompleted
 		case current.Successor != "":
-			return *current, false, notFinal(whyReplaced(use), nil)
+			return *current, false, notFinal(use)
 		case !current.MayHaveSuccessor():
 			return *current, false, nil
 		}
@@ -51,31 +51,13 @@ func (m *Manager) MakeFinal(ctx context.Context, c Claim, by Cancellation) (_ Cl
 	return c, wrote, err
 }
 
-func notFinal(why string, err error) error {
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("%w, and %s", ErrNotFinal, why)
-}
+func notFinal(use ChildUse) error { return fmt.Errorf("%w, and %s", ErrNotFinal, whyReplaced(use)) }
 
 func whyReplaced(use ChildUse) string {
 	return fmt.Sprintf("a replay of its parent %s has given it a successor, which that task lists: resolve or cancel the successor", use.By)
 }
 
-// whyNotEnded returns why an operator cannot end a rejected child that its parent needs, or "". Below format 7, a worker
-// might start its successor without reading what the operator has stored.
-func (m *Manager) whyNotEnded(ctx context.Context, use ChildUse) (string, error) {
-	if use.Replaced {
-		return whyReplaced(use), nil
-	}
-	err := m.Format.Require(ctx, message.Format7, "a resolve or cancel of a rejected child")
-	if errors.Is(err, message.ErrUpgradeRequired) {
-		return fmt.Sprintf("a replay of its parent %s may run it again, unless you cancel that task: %v", use.By, err), nil
-	}
-	return "", err
-}
-
-// CheckRejected returns a ResolveError if c is a rejected child, and its ancestors or the database do not allow its resolve.
+// CheckRejected returns a ResolveError if c is a rejected child, and its ancestors do not allow its resolve.
 func (m *Manager) CheckRejected(ctx context.Context, c *Claim) error {
 	if !c.Rejected() {
 		return nil
@@ -84,14 +66,12 @@ func (m *Manager) CheckRejected(ctx context.Context, c *Claim) error {
 	switch {
 	case err != nil:
 		return err
-	case !use.Needed && !use.Replaced:
+	case use.Replaced:
+		return cannotResolve("it was rejected, and %s", whyReplaced(use))
+	case !use.Needed:
 		return errCancelledChild
 	}
-	why, err := m.whyNotEnded(ctx, use)
-	if why != "" {
-		return cannotResolve("it was rejected, and %s", why)
-	}
-	return err
+	return nil
 }
 
 // resolveRejected completes a rejected child.

@@ -20,7 +20,6 @@ type Manager struct {
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil means this machine's clocks
 	Policy
-	Format message.FormatGate
 
 	// Fenced, if set, is called for every write that is rejected because the claim has a newer holder (claim/C4).
 	Fenced func(ctx context.Context, id string)

@@ -2,7 +2,6 @@ package claim
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -183,13 +182,4 @@ func (r *Request) bringsRepair(c *Claim) bool {
 		return r.startsOver(c)
 	}
 	return r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
-}
-
-// permitsRepair returns an error if a write would add a repair to the claim, and the database format is too low
-// for repairs. old is the stored claim, or nil.
-func (m *Manager) permitsRepair(ctx context.Context, old, next *Claim) error {
-	if len(next.Repairs) == 0 || old != nil && len(old.Repairs) == len(next.Repairs) {
-		return nil
-	}
-	return m.Format.Require(ctx, message.Format3, "a repair")
 }

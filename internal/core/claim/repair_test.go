@@ -1,7 +1,6 @@
 package claim_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -171,36 +170,4 @@ func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) {
 			t.Errorf("%s: got %v, write %t", name, s.Kind, write)
 		}
 	}
-}
-
-// Below database format 3, a repaired payload is rejected as a reused key (claim/C20).
-func TestRepair_IsAConflictBelowFormat3(t *testing.T) {
-	withEnv(t, func(t *testing.T, w *env) {
-		m, upgraded := w.manager("worker-1"), false
-		m.Format = func(_ context.Context, required int, feature string) error {
-			if upgraded {
-				return nil
-			}
-			return message.UpgradeRequired(feature, required, message.Format2)
-		}
-		fail := func(req claim.Request) {
-			t.Helper()
-			lease := w.acquire(m, req)
-			_, err := lease.Fail(t.Context(), journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone})
-			w.Must(err)
-			lease.Close()
-		}
-		resubmitted := func(run int, fingerprint string) claim.Request {
-			return task(func(r *claim.Request) {
-				r.Source, r.Fingerprint, r.Replay = claim.ExistingQueue, fingerprint, claim.Replay{Run: run, Resubmitted: true, Repair: &claim.Repair{}}
-			})
-		}
-		fail(task())
-		fail(resubmitted(2, task().Fingerprint)) // Resubmitting the same payload works without an upgrade of the database format.
-		if state := w.notAcquired(m, resubmitted(3, "sha256:edited")); state.Reason != message.IdempotencyKeyReused {
-			t.Errorf("the edit is %s %s, want a conflict", state.Kind, state.Reason)
-		}
-		upgraded = true
-		fail(resubmitted(3, "sha256:edited"))
-	})
 }

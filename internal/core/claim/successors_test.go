@@ -9,7 +9,6 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/message"
 )
 
 // failedAfterRejection returns a parent of three children that has failed in run 1, and its rejected second child.
@@ -113,8 +112,8 @@ func TestRejectedChild_EndsInOneWay(t *testing.T) {
 	}
 }
 
-// Below format 7, a rejected child's cancel succeeds only once no replay can replace it, and its resolve never (claim/C41).
-func TestRejectedChild_NeedsFormat7ToEnd(t *testing.T) {
+// A rejected child's cancel is stored only while a replay can replace it, and only then can it be resolved (claim/C41).
+func TestRejectedChild_IsEndedOnlyWhileItsParentNeedsIt(t *testing.T) {
 	for _, continued := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, w *env) {
 			parent, child := failedAfterRejection(t)
@@ -122,14 +121,11 @@ func TestRejectedChild_NeedsFormat7ToEnd(t *testing.T) {
 				parent.BeginWait(journal.Timer{Name: "night"})
 			}
 			m := w.storeFamily(parent, child)
-			m.Format = func(_ context.Context, required int, _ string) error {
-				return map[bool]error{true: message.ErrUpgradeRequired}[required > message.Format6]
-			}
-			if _, wrote, err := m.MakeFinal(t.Context(), child, claim.Cancellation{}); wrote || (err == nil) != continued || err != nil && !errors.Is(err, claim.ErrNotFinal) {
-				t.Errorf("continued %t: the cancel wrote: %t, and returned %v", continued, wrote, err)
-			}
-			if err := m.CheckRejected(t.Context(), &child); !errors.As(err, new(claim.ResolveError)) {
+			if err := m.CheckRejected(t.Context(), &child); errors.As(err, new(claim.ResolveError)) != continued || err != nil && !continued {
 				t.Errorf("continued %t: the resolve returned %v", continued, err)
+			}
+			if _, wrote, err := m.MakeFinal(t.Context(), child, claim.Cancellation{}); wrote == continued || err != nil {
+				t.Errorf("continued %t: the cancel wrote: %t, and returned %v", continued, wrote, err)
 			}
 		})
 	}

@@ -2,8 +2,6 @@ package claim
 
 import (
 	"time"
-
-	"oneeffect/internal/message"
 )
 
 // On an existing queue, a workflow has two messages after a signal: the scheduled message for the wait's timeout, and
@@ -45,10 +43,3 @@ func (r *Request) handOver(old, next *Claim) {
 		next.Carrier = Carrier{WakeUp: r.WakeUp, Signals: min(r.Signals, old.SignalCount()), Since: r.Now()}
 	}
 }
-
-// SignalFormat is the database format that signals on an existing queue require. A worker of an earlier release
-// would stop the workflow, and would dead-letter both its timer message and its wake-up message.
-const SignalFormat = message.Format4
-
-// SignalFeature names signals in the error that is returned if the database format is older than SignalFormat.
-const SignalFeature = "signals on an existing queue"

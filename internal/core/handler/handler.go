@@ -147,9 +147,6 @@ type Step struct {
 // HasKey reports whether an idempotency key protects the step's repeats, which must therefore fit in its KeyWindow.
 func (s Step) HasKey() bool { return s.Idempotent && !s.ReadOnly && !s.AtLeastOnce }
 
-// AtLeastOnceFeature names Step.AtLeastOnce in the error of a database whose format is too old for it.
-const AtLeastOnceFeature = "an at-least-once call"
-
 // ProbeError is a health check that has failed.
 type ProbeError struct{ Report }
 
@@ -186,30 +183,6 @@ func SeveralNonIdempotent(steps []Step) bool {
 		}
 	}
 	return count > 1
-}
-
-// Polls reports whether any step can poll an accepted operation.
-func (h *Handler) Polls() bool {
-	return slices.ContainsFunc(h.Steps, func(s Step) bool { return s.Poll != nil })
-}
-
-// Format returns the database format version that the handler requires, and the feature
-// that workers of earlier versions would mishandle.
-func (h *Handler) Format() (required int, feature string) {
-	switch {
-	case h.Exclusive != nil: // older workers would call without the key
-		return message.Format7, "an exclusive key"
-	case h.AtLeastOnce(): // older processes would assume that a key deduplicates the call
-		return message.Format6, AtLeastOnceFeature
-	case h.Workflow != nil: // older workers would not see its journal
-		return message.Format3, "a workflow"
-	case SeveralNonIdempotent(h.Steps): // older workers would treat all but the first as idempotent
-		return message.Format3, "several non-idempotent steps"
-	case h.Polls(): // older workers would miss the accepted operation and call again
-		return message.Format2, "poll"
-	default:
-		return message.Format1, ""
-	}
 }
 
 // Timeout returns the longest timeout of any step.

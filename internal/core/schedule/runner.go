@@ -50,7 +50,6 @@ type Runner struct {
 	Type   string
 	Own    Owner // this worker's consumer and schedule
 	Store  Store
-	Format message.FormatGate
 	Claims *claim.Manager
 	Pauses func(context.Context) ([]typestate.Pause, error)
 	// Start starts a task unless it has been started, and returns the id of its claim.
@@ -95,10 +94,7 @@ func overtaken(err error) bool {
 
 // step reads the item, does what is due, and returns how long to wait before the next step.
 func (r *Runner) step(ctx context.Context) (time.Duration, error) {
-	err := r.Format.Require(ctx, message.Format7, "a schedule")
-	if err == nil {
-		err = r.use(r.Store.Read(ctx, r.Type))
-	}
+	err := r.use(r.Store.Read(ctx, r.Type))
 	switch r.yielded = cmp.Or(r.yielded, r.item.Now); {
 	case err != nil:
 		return 0, err

@@ -48,12 +48,11 @@ type Worker struct {
 	Type         string `json:"type,omitzero"`
 	TypeFrom     string `json:"typeFrom,omitzero"`
 
-	Types           []string           `json:"types,omitempty"` // the task types of its handlers
-	Projections     []WorkerProjection `json:"projections,omitempty"`
-	Requires        map[string]int     `json:"requires,omitempty"`         // by task type: the database format that it needs, if above 1
-	Deadlines       map[string]float64 `json:"deadlineSeconds,omitempty"`  // by type: the handler's own deadline, if it sets one
-	KeyWindows      map[string]float64 `json:"keyWindowSeconds,omitempty"` // by type: the shortest key window, if the handler declares its steps; 0 without keys
-	UpgradeRequired []string           `json:"upgradeRequired,omitempty"`  // the task types that the worker postpones until "taskctl upgrade" has been run
+	Types       []string           `json:"types,omitempty"` // the task types of its handlers
+	Projections []WorkerProjection `json:"projections,omitempty"`
+	Requires    map[string]int     `json:"requires,omitempty"`         // by task type: 3 if its handler is a workflow, and 7 if it is exclusive
+	Deadlines   map[string]float64 `json:"deadlineSeconds,omitempty"`  // by type: the handler's own deadline, if it sets one
+	KeyWindows  map[string]float64 `json:"keyWindowSeconds,omitempty"` // by type: the shortest key window, if the handler declares its steps; 0 without keys
 
 	Namespace string   `json:"namespace,omitzero"` // the host name of the Service Bus namespace; set for a worker on an existing queue
 	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics in the worker's -send-to flag

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -53,7 +52,7 @@ type Permit interface {
 }
 
 // admission is the gate of pauses, circuit breakers and limits, which asks Worker.Admission for the attempt's permit. It
-// also postpones a task that this worker has no handler for, or whose handler needs a later database format.
+// also postpones a task that this worker has no handler for.
 type admission struct{ *attempt }
 
 func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
@@ -67,18 +66,11 @@ func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitt
 				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}
-		// Normally the task is admitted, only so that its claim records that no handler exists. That requires database
-		// format 2: a worker of format 1 would mistake such a claim for the claim of a non-idempotent task. So postpone
-		// the task if format 2 is not confirmed. Also postpone it if it has expired.
-		if expired || a.Format.Require(ctx, message.Format2, "no-handler") != nil {
+		// Unless it has expired, the task is admitted, only so that its claim records that no handler exists.
+		if expired {
 			return a.postponeUnknownType(ctx, nil), false
 		}
 		return later, true
-	}
-	required, feature := a.handler.Format()
-	err := a.Format.Require(ctx, required, feature)
-	if err != nil {
-		return a.postpone(ctx, handlerBackoff, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
 	}
 	if expired || a.Admission == nil {
 		return later, true // even if the message is past its notAfter, the claim may allow a run; acquire decides

@@ -3,14 +3,12 @@ package worker
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
@@ -86,18 +84,10 @@ func TestSeveralAtMostOnce_RejectionIsSafeToReplay(t *testing.T) {
 	})
 }
 
-func TestSeveralAtMostOnce_AloneNeedsFormat3AndItsFields(t *testing.T) {
+func TestSeveralAtMostOnce_AloneStoresItsFields(t *testing.T) {
 	for list, several := range map[string]bool{"a -b c": false, "a -b -c": true} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(list)
-			b.Format = atFormat(message.Format2)
-			s := b.deliver(t.Context(), 1)
-			if several {
-				if len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "several non-idempotent steps") || !strings.Contains(s.Description, "taskctl upgrade") {
-					t.Errorf("%d calls, %s %q", len(b.calls), s.Action, s.Description)
-				}
-				b.Format = atFormat(message.Format3)
-			}
 			stored, err := json.Marshal(b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3))
 			if err != nil || bytes.Contains(stored, []byte("atMostOnce")) != several || !bytes.Contains(stored, []byte(`"keylessStep":"b"`)) {
 				t.Errorf("%s: stored %s, %v", list, stored, err)

@@ -130,7 +130,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
 	if a.flow != nil {
-		req.Handler = a.flow.firstStep(ctx)
+		req.Handler = a.flow.firstStep()
 	}
 	if a.permit != nil {
 		req.TenantTag = a.permit.TenantTag()

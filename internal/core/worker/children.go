@@ -132,8 +132,8 @@ func (f family) accept(ctx context.Context) journal.Decision {
 	case current.Level() >= handler.MaxChildLevels && len(f.request.Children) > 0:
 		return f.stop("%s exceeds the limit of %d levels of children: use RunStep at this level, then replay the task", what, handler.MaxChildLevels)
 	}
-	if d := f.requireVersion(ctx, message.Format5, what, "RunChildren"); d.Action != journal.Continue || len(f.request.Children) == 0 {
-		return d
+	if len(f.request.Children) == 0 {
+		return proceed
 	}
 	if why := cmp.Or(f.turn.Bars(step.Name), f.TooLate()); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
@@ -233,7 +233,7 @@ func (f family) create(ctx context.Context, i int, predecessor *claim.Claim) err
 	if err != nil {
 		return err
 	}
-	f.storableLabels(ctx, first.TaskType, f.request.Children[i].Payload).AddTo(&first)
+	DeriveLabels(ctx, f.Handlers[first.TaskType], f.request.Children[i].Payload).AddTo(&first)
 	if created, err := f.Claims.CreateChild(ctx, first); created || err != nil {
 		return err
 	}

@@ -19,13 +19,10 @@ import (
 //
 // The children of a successor replace those of its predecessor in the same way.
 
-// replaceable reports whether a child that ends with this failure may get a successor. Below format 6, a taskctl of
-// 0.5.0 could confirm its cancel, after which an operator may do its work.
+// replaceable reports whether a child that ends with this failure may get a successor.
 func (a *attempt) replaceable(f journal.Failure) bool {
-	if current := a.lease.Claim(); f.Rejection == nil || f.Outcome != journal.EffectNone || !current.CanStartOver() {
-		return false
-	}
-	return a.Claims.Format.Require(a.lease.Context(), message.Format6, "a successor") == nil
+	current := a.lease.Claim()
+	return f.Rejection != nil && f.Outcome == journal.EffectNone && current.CanStartOver()
 }
 
 // rejectionFinder finds the replaceable children of a step while their results are read.

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -141,11 +140,7 @@ func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) {
 func TestDeploy_MissingHandlerIsRecorded(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()
-		b.Handlers, b.Format = nil, atFormat(1)
-		if b.deliver(t.Context(), 1); b.writes(from) != 0 {
-			t.Error("a claim was written that version 1 workers would misread")
-		}
-		b.Format = nil
+		b.Handlers = nil
 		b.deliver(t.Context(), 1)
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.ScheduleRetry || b.writes(from) != 1 {
 			t.Errorf("%s after %d writes, want a retry after one", s.Action, b.writes(from))
@@ -159,14 +154,4 @@ func TestDeploy_MissingHandlerIsRecorded(t *testing.T) {
 		b.Handlers = nil
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 1)
 	})
-}
-
-// atFormat returns a Worker.Format for a database at the given version.
-func atFormat(version int) message.FormatGate {
-	return func(_ context.Context, required int, feature string) error {
-		if version < required {
-			return message.UpgradeRequired(feature, required, version)
-		}
-		return nil
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
@@ -47,18 +46,12 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 	}
 }
 
-// Database format 1 does not support polling, so a step that polls makes no call until the format is upgraded. The step
-// is then called once (worker/W4), and the next step gets the poll's result.
-func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
+// A step that polls is called once (worker/W4), and the next step gets the poll's result.
+func TestPoll_FeedsTheNextStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")
 		b.handler.Steps[0].Poll, b.replies = b.query, outcomes{succeeded}
 		b.script(accepted, succeeded)
-		b.Format = atFormat(1)
-		if s := b.deliver(t.Context(), 1); len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "taskctl upgrade") {
-			t.Errorf("%+v after %d calls", s, len(b.calls))
-		}
-		b.Format = nil
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
 		if next := b.calls[1]; next.Results["a"].Ref != succeeded.Result.Ref || next.Operation != "" {
 			t.Errorf("the next step got %+v", next)

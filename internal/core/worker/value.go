@@ -37,18 +37,11 @@ func (a *attempt) storeResult(ctx context.Context, step handler.Step, r handler.
 		return lost(fmt.Sprintf("with its %d bytes, the results exceed the limit of %d MiB in all", size, journal.MaxResults>>20))
 	}
 	large, err := a.lease.StoreValue(ctx, r.Value)
-	switch {
-	case err == nil:
+	if err == nil {
 		stored.Large = large
 		a.cacheValue(large, r.Value)
-	case !errors.Is(err, message.ErrUpgradeRequired):
-		return stored, err
-	case size <= journal.MaxValue && current.Workflow == nil: // below format 5, a list of steps has no limit in all
-		stored.Value = r.Value
-	default:
-		return lost(fmt.Sprintf("it has %d bytes, and a database below format 5 stores at most %d KiB per step and %d KiB in all (run taskctl upgrade)", size, journal.MaxValue>>10, journal.MaxValues>>10))
 	}
-	return stored, nil
+	return stored, err
 }
 
 func (a *attempt) cacheValue(v message.LargeValue, value []byte) {

@@ -65,9 +65,8 @@ func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) {
 // resent is completed instead of being retried too.
 func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) {
 	for name, wait := range map[string]func(*env){
-		"retrying":             func(b *env) { b.script(throttled) },
-		"no handler":           func(b *env) { b.Handlers = nil },
-		"no handler, format 1": func(b *env) { b.Handlers, b.Format = nil, atFormat(1) },
+		"retrying":   func(b *env) { b.script(throttled) },
+		"no handler": func(b *env) { b.Handlers = nil },
 	} {
 		withEnv(t, func(t *testing.T, b *env) {
 			wait(b)

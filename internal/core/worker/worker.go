@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/core/claim"
@@ -31,8 +30,6 @@ type Worker struct {
 	Middleware []handler.Middleware
 	// Admission may postpone a task before its claim is acquired; nil admits every task.
 	Admission Admission
-	// Format is asked for every message, so unlike Claims.Format it may answer from a cached version that is too low.
-	Format message.FormatGate
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
 	// IndexBusinessKey records a workflow's claim id under its message key, where the sender of a signal finds it (claim/C30).
@@ -60,8 +57,6 @@ type Worker struct {
 
 	calls     sync.WaitGroup // running handlers, abandoned ones included
 	ancestors ancestorReads
-
-	labelsWithheld atomic.Bool // the log has reported that the database's format is too low for labels
 }
 
 // Handle processes one delivery and returns how to settle it. The numbers are the arrows of the

@@ -61,10 +61,9 @@ func (a *attempt) startWorkflow() *flow {
 
 // firstStep returns the description of the handler to store in a new claim. The description names the workflow's
 // first step, if the function begins with a valid step.
-func (f *flow) firstStep(ctx context.Context) claim.Handler {
+func (f *flow) firstStep() claim.Handler {
 	step := storable(f.event.Step)
-	if f.event.Kind != handler.AskStep || f.invalid(step) != "" ||
-		step.AtLeastOnce && f.Format.Require(ctx, message.Format6, handler.AtLeastOnceFeature) != nil {
+	if f.event.Kind != handler.AskStep || f.invalid(step) != "" {
 		return claim.Handler{Plan: journal.NoStep()}
 	}
 	return claim.Handler{Plan: journal.NextStep(step, 0), KeyWindow: f.windowOf(step), Timeout: step.Timeout}
@@ -279,10 +278,6 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 		return proceed
 	case current.Unsettled():
 		return f.changed("%s may have been applied, and the workflow function now declares it with another version or idempotency", describe(was.Name, was.Kind))
-	case step.AtLeastOnce:
-		if d := f.requireVersion(ctx, message.Format6, describe(is.Name, is.Kind), handler.AtLeastOnceFeature); d.Action != journal.Continue {
-			return d
-		}
 	}
 	undoing := f.undoing
 	f.lease.Stage(func(c *claim.Claim) {

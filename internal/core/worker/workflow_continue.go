@@ -8,7 +8,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/message"
 )
 
 // roundPause is the delay before a workflow's next round, if the last round did not sleep or wait. Without it,
@@ -34,9 +33,6 @@ func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	}
 	if len(payload) > journal.MaxValue {
 		return f.stop("the payload of Continue has %d bytes, and the limit is %d: store the data elsewhere and pass a reference, then replay the task", len(payload), journal.MaxValue)
-	}
-	if d := f.requireVersion(ctx, message.Format4, "the next round", "Continue"); d.Action != journal.Continue {
-		return d
 	}
 	if why := f.TooLate(); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"oneeffect/internal/core/claim"
@@ -34,7 +33,7 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 	if s, arrived := current.Arrived(); arrived && !w.Awaits(s.Name) && !current.Workflow.Replayed {
 		return handler.Reply{}, f.unlisted(w, s.Name)
 	}
-	if d := f.checkWait(ctx, w, now); d.Action != journal.Continue {
+	if d := f.checkWait(w, now); d.Action != journal.Continue {
 		return handler.Reply{}, d
 	}
 	for saved := false; ; {
@@ -103,19 +102,6 @@ func (f *flow) unlisted(w journal.Timer, name string) journal.Decision {
 	return f.changed("signal %q has ended the wait %q, but the workflow function does not list it there", name, w.Name)
 }
 
-// requireVersion stops the workflow unless the database has the given format version. It guards the features that a
-// worker of an earlier release would mishandle.
-func (f *flow) requireVersion(ctx context.Context, format int, what, feature string) journal.Decision {
-	err := f.Claims.Format.Require(ctx, format, feature)
-	switch {
-	case errors.Is(err, message.ErrUpgradeRequired):
-		return f.stop("%s: %v; then replay the message", what, err)
-	case err != nil:
-		return retryWait(err)
-	}
-	return proceed
-}
-
 // describeWait names a sleep, or the signals that end a wait.
 func describeWait(w journal.Timer) string {
 	if w.Kind == journal.KindSleep {
@@ -125,16 +111,8 @@ func describeWait(w journal.Timer) string {
 }
 
 // checkWait stops a workflow that asks for a wait which its queue or the limits do not allow.
-func (f *flow) checkWait(ctx context.Context, w journal.Timer, now time.Time) journal.Decision {
-	what, d := describeWait(w), proceed
-	if len(w.Any) > 0 {
-		d = f.requireVersion(ctx, message.Format4, what, "WaitForAny")
-	} else if w.Kind == journal.KindSignal && !f.task.Source.HasExecution {
-		d = f.requireVersion(ctx, message.Format4, what, claim.SignalFeature)
-	}
-	switch {
-	case d.Action != journal.Continue:
-		return d
+func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
+	switch what := describeWait(w); {
 	case w.Until.After(now) && w.Until.Sub(f.lease.Claim().Workflow.StartedAt) > journal.MaxDuration:
 		return f.stop("%s would end more than %d days after the workflow started: shorten it, or call Continue before it; then replay the task", what, journal.MaxDuration/(24*time.Hour))
 	case w.Until.Sub(now) <= maxSleepInPlace:

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 )
 
 func TestNamespaceOf_IgnoresSpelling(t *testing.T) {
@@ -53,7 +52,7 @@ func TestFleet_InANamespace(t *testing.T) {
 		"rolled out, scaled to zero": {"a", entries{ran("old", shared, 4*h, 2*h), ran("b", separate, 3*h, h)}, "[a]", false},
 		"rolled back":                {"a", entries{ran("b", separate, 2*h, h), ran("old", shared, 3*h, 0)}, "[a b old]", true},
 	} {
-		f := fleet(message.Format3, append(entries{ran("a", orders("a", "orders"), 9*h, 8*h)}, c.others...)...).In(c.from)
+		f := fleet(append(entries{ran("a", orders("a", "orders"), 9*h, 8*h)}, c.others...)...).In(c.from)
 		var ids []string
 		for _, r := range f.Registrations {
 			ids = append(ids, r.Workers[0].ID)
@@ -76,10 +75,10 @@ func TestRecord_BusyNamespaceBesideAnIdleOne(t *testing.T) {
 	if f.Serves("orders", "ship") || f.MayClaim("orders", "other") || len(r.In("a", now).Active("orders", now)) > 0 {
 		t.Errorf("the other namespace's workers count: %+v", f.Registrations)
 	}
-	if len(f.Behind(message.LatestFormat)) == 0 {
+	if len(f.Behind()) == 0 {
 		t.Error("the other namespace's workers do not hold up an upgrade")
 	}
-	f = fleet(message.Format3, ran("a", orders("a", "orders"), time.Hour, time.Hour), ran("b", orders("b", "other"), 0, 0), ran("a2", orders("a", "next"), 0, 0))
+	f = fleet(ran("a", orders("a", "orders"), time.Hour, time.Hour), ran("b", orders("b", "other"), 0, 0), ran("a2", orders("a", "next"), 0, 0))
 	if f.In("a").Registrations[1].Resumed.IsZero() {
 		t.Error("the idle source has not resumed")
 	}

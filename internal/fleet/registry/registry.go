@@ -35,6 +35,13 @@ const (
 // FormatTask is the Setup.Format of a worker that receives the orchestrator's tasks.
 const FormatTask = "task"
 
+// The values of Setup.Requires. Earlier releases have also stored other values, so readers compare with >=: an exclusive
+// handler may be a workflow too.
+const (
+	RequiresWorkflow  = 3
+	RequiresExclusive = 7
+)
+
 // Setup is a worker's configuration: where it receives messages, and how it decodes them. Replicas have the same
 // Setup. The fields have the values of the worker's flags, with defaults applied.
 type Setup struct {
@@ -57,7 +64,7 @@ type Setup struct {
 	Types       []string           `json:"types,omitempty"`           // the task types of the worker's handlers, sorted
 	SendTo      []string           `json:"sendTo,omitempty"`          // the queues and topics of -send-to and -events-topic, sorted
 	Projections []Projection       `json:"projections,omitempty"`     // the worker's projections, whose messages have receipts instead of claims
-	Requires    map[string]int     `json:"requires,omitempty"`        // the database format version that each task type requires, if above 1
+	Requires    map[string]int     `json:"requires,omitempty"`        // by type: RequiresWorkflow or RequiresExclusive
 	Deadlines   map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
 	// KeyWindows has each type's shortest key window in seconds, or 0 if no step has a key. It omits a workflow that
 	// chooses its steps as it runs.
@@ -124,9 +131,6 @@ type Build struct {
 	MaxFormat int    `json:"maxFormatVersion,omitzero"` // the highest database format version that this build supports
 }
 
-// HighestFormat returns the highest database format version that the process is known to handle.
-func HighestFormat(w WorkerRow) int { return cmp.Or(w.MaxFormatVersion, message.Format3) }
-
 // Live reports whether the worker has written its registration within LiveFor, and had not stopped by then.
 func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSeen) <= LiveFor }
 
@@ -144,7 +148,7 @@ func (r Registration) Live(now time.Time) bool { return r.Workers[0].Live(now) }
 // Fleet holds the registrations of all workers seen in the last 30 days.
 type Fleet struct {
 	Now           time.Time      // when it was read, by the clock of Cosmos DB
-	Format        int            // the database format version; 0 if none is recorded
+	Format        int            // the database format version; 0 if the database is empty
 	Registrations []Registration // sorted by source; within a source, the most recently seen first
 	Elsewhere     []Registration // the registrations of other namespaces that use the database; see In
 }
@@ -176,15 +180,10 @@ func (f Fleet) Current(source string) []Registration {
 	return slices.DeleteFunc(all, func(r Registration) bool { return r.Workers[0].LastSeen.Before(last.StartedAt) })
 }
 
-// UpgradeRequired returns the types whose tasks a worker postpones until taskctl upgrade has run.
-func (f Fleet) UpgradeRequired(s Setup) []string {
-	return slices.DeleteFunc(slices.Clone(s.Types), func(t string) bool { return s.Requires[t] <= max(f.Format, 1) })
-}
-
-// Behind returns the live workers, of any namespace, that are not known to handle a database format version.
-func (f Fleet) Behind(format int) []WorkerRow {
+// Behind returns the live workers, of any namespace, that are not known to handle message.Format.
+func (f Fleet) Behind() []WorkerRow {
 	return slices.DeleteFunc(f.Everywhere().rows(), func(w WorkerRow) bool {
-		return w.State == StateStopped || w.State == StateLost || HighestFormat(w) >= format
+		return w.State == StateStopped || w.State == StateLost || w.MaxFormatVersion >= message.Format
 	})
 }
 

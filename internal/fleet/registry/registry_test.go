@@ -18,14 +18,12 @@ func ran(id string, s registry.Setup, started, seen time.Duration) registry.Entr
 	return registry.Entry{Process: id, Setup: s, Worker: registry.Worker{ID: id, StartedAt: now.Add(-started), LastSeen: now.Add(-seen)}}
 }
 
-func fleet(format int, entries ...registry.Entry) registry.Fleet {
+func fleet(entries ...registry.Entry) registry.Fleet {
 	var r registry.Record
 	for _, e := range entries {
 		r = r.With(e)
 	}
-	f := r.Fleet(now)
-	f.Format = format
-	return f
+	return r.Fleet(now)
 }
 
 func shipping(consumer, retryQueue string) registry.Setup {
@@ -70,7 +68,7 @@ func TestFleet_Resolve(t *testing.T) {
 		"conflict, both gone":  {[]registry.Entry{ran("a", shipping("c", "r"), 4*hour, 2*hour), ran("b", shipping("c", "s"), 3*hour, hour)}, registry.Setup{}, `-retry-queue: "s" (b) and "r" (a)`},
 		"conflict, chosen":     {[]registry.Entry{ran("a", shipping("c", "r"), hour, 0), ran("b", shipping("d", "r"), 0, 0)}, registry.Setup{Consumer: "d"}, "d|r"},
 	} {
-		setup, err := fleet(3, c.entries...).Resolve("SHOP/subscriptions/shipping", c.given)
+		setup, err := fleet(c.entries...).Resolve("SHOP/subscriptions/shipping", c.given)
 		if got := setup.Consumer + "|" + setup.RetryQueue; err == nil && got != c.want || err != nil && !strings.HasSuffix(err.Error(), c.want) {
 			t.Errorf("%s: %s, %v; want %s", name, got, err, c.want)
 		}
@@ -90,7 +88,7 @@ func TestFleet_CheckTarget(t *testing.T) {
 		{shipping("c", "r"), source, "typo", `retry queue is "r"`},
 		{shipping("c", ""), source, "r", "restart the worker with -retry-queue"},
 	} {
-		err := fleet(3, ran("a", c.setup, time.Hour, time.Hour)).CheckTarget(c.source, c.target)
+		err := fleet(ran("a", c.setup, time.Hour, time.Hour)).CheckTarget(c.source, c.target)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("from %s to %q: %v, want %q", c.source, c.target, err, c.want)
 		}
@@ -111,17 +109,15 @@ func TestFleet_Unserved(t *testing.T) {
 		work  registry.Work
 		want  bool
 	}{
-		"a live worker":                {fleet(3, ran("a", setup, hour, 0)), old, false},
-		"one write failed":             {fleet(3, ran("a", setup, hour, 2*time.Minute)), old, false},
-		"crashed":                      {fleet(3, ran("a", setup, hour, 3*time.Minute)), old, true},
-		"stopped":                      {fleet(3, stopped(2*time.Minute)), old, true},
-		"restarting":                   {fleet(3, stopped(time.Minute)), old, false},
-		"scaling from zero":            {fleet(3, stopped(hour)), registry.Work{Source: "tasks", Since: now.Add(-time.Minute)}, false},
-		"only other types":             {fleet(3, ran("a", setup, hour, 0)), registry.Work{Source: "tasks", Type: "ship", Since: old.Since}, true},
-		"never registered":             {fleet(3), old, true},
-		"perhaps a released worker":    {fleet(2), old, false},
-		"a released worker is working": {fleet(2, stopped(hour)), registry.Work{Source: "tasks", Type: "print", Since: old.Since, Progress: now}, false},
-		"stopped before the upgrade":   {fleet(2, stopped(hour)), old, true},
+		"a live worker":                     {fleet(ran("a", setup, hour, 0)), old, false},
+		"one write failed":                  {fleet(ran("a", setup, hour, 2*time.Minute)), old, false},
+		"crashed":                           {fleet(ran("a", setup, hour, 3*time.Minute)), old, true},
+		"stopped":                           {fleet(stopped(2 * time.Minute)), old, true},
+		"restarting":                        {fleet(stopped(time.Minute)), old, false},
+		"scaling from zero":                 {fleet(stopped(hour)), registry.Work{Source: "tasks", Since: now.Add(-time.Minute)}, false},
+		"only other types":                  {fleet(ran("a", setup, hour, 0)), registry.Work{Source: "tasks", Type: "ship", Since: old.Since}, true},
+		"never registered":                  {fleet(), old, true},
+		"an unregistered worker is working": {fleet(stopped(hour)), registry.Work{Source: "tasks", Type: "print", Since: old.Since, Progress: now}, false},
 	} {
 		if alarm, got := c.fleet.Unserved(c.work); got != c.want {
 			t.Errorf("%s: %v, %+v", name, got, alarm)

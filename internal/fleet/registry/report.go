@@ -84,7 +84,7 @@ func (f Fleet) rows() (rows []WorkerRow) {
 			row := w.Row(r.Setup, StateLost)
 			switch {
 			case w.Live(f.Now):
-				row.State, row.UpgradeRequired = StateLive, f.UpgradeRequired(r.Setup)
+				row.State = StateLive
 				if row.Cause = w.Stalled; w.Stalled != "" {
 					row.State = StateStalled
 				}

@@ -104,24 +104,18 @@ func (s Setup) has(name string) bool {
 }
 
 // Unserved reports whether the waiting tasks w have had no worker for longer than a worker may need to start (Grace).
-// Below database format version 3, it returns false if no worker has ever registered for these tasks. A worker of an
-// earlier release may then be running them without a registration.
 func (f Fleet) Unserved(w Work) (_ Alarm, unserved bool) {
 	a := Alarm{Source: w.Source, Type: w.Type, Since: w.Since}
 	if registered := f.having(w.Source, w.Type); len(registered) > 0 {
 		a.LastSeen = registered[0].Workers[0].LastSeen
 	}
-	mixed := f.Format < message.Format3
 	quietSince := message.Latest(message.Latest(w.Since, w.Progress), a.LastSeen)
-	if f.Serves(w.Source, w.Type) || mixed && a.LastSeen.IsZero() || f.Now.Sub(quietSince) <= Grace {
+	if f.Serves(w.Source, w.Type) || f.Now.Sub(quietSince) <= Grace {
 		return Alarm{}, false
 	}
 	waiting, fix := w.Source+" has messages", "start a worker that reads it"
 	if w.Type != "" {
 		waiting, fix = "type "+w.Type+" has tasks", "start a worker that has its handler"
-	}
-	if mixed {
-		fix += ", unless one of an earlier release is running"
 	}
 	a.Description = fmt.Sprintf("%s waiting for %v and no live worker: %s", waiting, f.Now.Sub(w.Since).Round(time.Second), fix)
 	return a, true

@@ -14,7 +14,6 @@ import (
 
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/wire"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/deadletter"
 )
 
@@ -143,9 +142,6 @@ func (srv *Server) readBulk(r *http.Request) (req deadletter.BulkRequest, by exe
 		if by, err = operator(r, body.Reason, !body.DryRun); err == nil {
 			req.Filter, err = srv.taskFilter(r.Context(), *body.Filter)
 		}
-	}
-	if err == nil && body.IfNotFound {
-		err = srv.Orchestrator.Format.Require(r.Context(), message.Format7, deadletter.IfNotFoundFeature)
 	}
 	req.BulkRequest = body.BulkRequest
 	return req, by, err

@@ -42,8 +42,8 @@ func unquoteKey(key string) string {
 // idForKey derives an execution ID from the caller and the idempotency key. Repeated requests thus get the same ID, and
 // only one of them can create the execution (orchestrator/O1). Without a key the ID is random.
 //
-// Quotes around the key are ignored, except in database format 1. If an execution already exists under the ID that was
-// derived with the quotes, that ID is returned.
+// Quotes around the key are ignored. An execution of database format 1 has the ID that was derived with the quotes, so
+// that ID is returned if it exists.
 func (srv *Server) idForKey(ctx context.Context, key string) (string, error) {
 	if key == "" {
 		return rand.Text(), nil
@@ -56,11 +56,7 @@ func (srv *Server) idForKey(ctx context.Context, key string) (string, error) {
 	if _, err := srv.Orchestrator.Store.LoadLatest(ctx, literal); !errors.Is(err, message.ErrNotFound) {
 		return literal, err
 	}
-	err := srv.Orchestrator.Format.Require(ctx, message.Format2, "quoted keys")
-	if errors.Is(err, message.ErrUpgradeRequired) {
-		return literal, nil
-	}
-	return execution.IDForKey(caller, bare), err
+	return execution.IDForKey(caller, bare), nil
 }
 
 // firstUsedKey returns the first of the given keys under which the API caller has submitted an execution, or "".

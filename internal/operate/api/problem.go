@@ -31,9 +31,8 @@ const (
 	NoSuchMethod         Problem = "no-such-method"
 	NotAcceptable        Problem = "not-acceptable"
 	SlowBody             Problem = "slow-body"
-	NotPossible          Problem = "not-possible"     // the action is not possible in the current state
-	UpgradeRequired      Problem = "upgrade-required" // the feature needs a later database format
-	Changed              Problem = "changed"          // the ETag in If-Match is not the current one
+	NotPossible          Problem = "not-possible" // the action is not possible in the current state
+	Changed              Problem = "changed"      // the ETag in If-Match is not the current one
 	BodyTooLarge         Problem = "body-too-large"
 	NotJSON              Problem = "not-json"
 	Misdirected          Problem = "misdirected"       // the API has no authentication, and the request's host is not a loopback name
@@ -55,7 +54,6 @@ var problemStatuses = map[Problem]int{
 	NotAcceptable:        http.StatusNotAcceptable,
 	SlowBody:             http.StatusRequestTimeout,
 	NotPossible:          http.StatusConflict,
-	UpgradeRequired:      http.StatusConflict,
 	Changed:              http.StatusPreconditionFailed,
 	BodyTooLarge:         http.StatusRequestEntityTooLarge,
 	NotJSON:              http.StatusUnsupportedMediaType,
@@ -141,7 +139,7 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 		return p
 	}
 	if errors.Is(err, message.ErrUpgradeRequired) {
-		return problem{UpgradeRequired, err.Error()}
+		return problem{Unavailable, err.Error()}
 	}
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {

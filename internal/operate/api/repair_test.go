@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -71,10 +70,6 @@ func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 		env.Post(repairPath+"/dry-run", `{"dryRun":true}`, http.StatusBadRequest, "unknown field")
 		env.Post("/v1/executions/none/replay/dry-run", `{}`, http.StatusNotFound, "")
 		env.Post(repairPath, repairTo(`"`+strings.Repeat("x", env.MaxMessage)+`"`), http.StatusRequestEntityTooLarge, "")
-		env.Format = func(_ context.Context, required int, feature string) error {
-			return message.UpgradeRequired(feature, required, message.Format2)
-		}
-		env.Post(repairPath, repairTo(`{}`), http.StatusConflict, "taskctl upgrade")
 		if v := env.View("82f3"); v.Run != 1 || v.Repairs != nil {
 			t.Errorf("run %d, repairs %v", v.Run, v.Repairs)
 		}

@@ -79,7 +79,6 @@ type Server struct {
 	olderRows   cache[[]execution.Summary]
 	expiries    cache[[]wire.Expiry]
 	typeCache   cache[typestate.States]
-	formatCache cache[bool]
 	fleetCache  cache[registry.Fleet]
 	workerCache cache[registry.Report]
 }

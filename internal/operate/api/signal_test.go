@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -101,17 +100,13 @@ func TestSignal_RejectsAnUnexpectedValueOnlyOnRequest(t *testing.T) {
 	})
 }
 
-func TestSignal_RequiresARunningTaskAndFormat3(t *testing.T) {
+func TestSignal_RequiresARunningTask(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(2)
 		env.Post(approval, "", http.StatusConflict, children[0])
 		env.Post("/v1/executions/"+children[0]+"/signals/approval", "", http.StatusAccepted, "")
 		env.DeliverFailure(children[1], message.AttemptsExhausted)
 		env.Post("/v1/executions/"+children[1]+"/signals/approval", "", http.StatusConflict, "replay or resolve")
-		env.Format = func(_ context.Context, required int, feature string) error {
-			return message.UpgradeRequired(feature, required, message.Format2)
-		}
-		env.Post("/v1/executions/"+children[0]+"/signals/approval", "", http.StatusConflict, "taskctl upgrade")
 	})
 }
 

@@ -15,14 +15,11 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/execution"
-	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/message"
 	"oneeffect/internal/operate/api"
 	"oneeffect/internal/operate/apierror"
 	"oneeffect/test/fixture/apitest"
 )
-
-func format1(context.Context, int, string) error { return message.ErrUpgradeRequired }
 
 func TestSubmit_OrdinaryInput(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -64,33 +61,10 @@ func TestSubmit_QuotedKey(t *testing.T) {
 			t.Helper()
 			return env.Post("/v1/executions", `{"type":"t"}`, status, "", "Idempotency-Key", key).Header().Get("Location")
 		}
-		env.Format = format1
-		legacy := submit(`"old"`, 201)
-		env.Format = nil
+		id := execution.IDForKey(api.PrincipalOf(t.Context()).Name, `"old"`) // format 1 derives it with the quotes
+		legacy := env.Post("/v1/executions", `{"type":"t","executionId":"`+id+`"}`, 201, "").Header().Get("Location")
 		if submit(`"old"`, 200) != legacy || submit(`k1`, 201) != submit(`"k1"`, 200) || submit(`"k2"`, 201) != submit(`k2`, 200) {
 			t.Error("one key names two executions")
-		}
-	})
-}
-
-type format1Types struct{ api.TypeStore }
-
-func (format1Types) SetPause(context.Context, typestate.Pause) error {
-	return message.ErrUpgradeRequired
-}
-
-func TestFormat1_RejectsWhatOldProcessesMishandle(t *testing.T) {
-	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		env.Format, env.Types = format1, format1Types{env.Types}
-		env.CreatePrint("82f3")
-		for _, request := range [][2]string{
-			{"/v1/executions", `{"type":"t","runAt":"` + time.Now().Add(time.Hour).Format(time.RFC3339) + `"}`},
-			{"/v1/executions", `{"type":"t","payload":9007199254740993}`},
-			{"/v1/executions", `{"tasks":[{"type":"t","payload":9007199254740993}]}`},
-			{"/v1/executions/82f3/replay", `{"reason":"x","newKey":true}`},
-			{"/v1/types/t/pause", `{"reason":"x"}`},
-		} {
-			env.Post(request[0], request[1], http.StatusConflict, "taskctl upgrade")
 		}
 	})
 }

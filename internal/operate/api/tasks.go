@@ -259,15 +259,13 @@ func rejectionOfTask(err error) Problem {
 	switch {
 	case isProblem:
 		return p.kind
-	case errors.Is(err, message.ErrUpgradeRequired):
-		return UpgradeRequired
 	case start.Conflict:
 		return KeyReused
 	case isStart && errors.Is(err, delivery.ErrTooLarge):
 		return BodyTooLarge
 	case isStart:
 		return InvalidExecution
-	case errors.Is(err, ops.ErrStartLater):
+	case errors.Is(err, ops.ErrStartLater), errors.Is(err, message.ErrUpgradeRequired):
 		return Unavailable
 	case errors.Is(err, ops.ErrNoTask):
 		return NoSuchResource

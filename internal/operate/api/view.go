@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -324,24 +323,5 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 			return nil
 		}
 	}
-	waiting = srv.blockedByType(ctx, e.Type, waiting, justReopened)
-	overdue := !waiting.Until.IsZero() && now.Sub(waiting.Until) > time.Minute
-	if (waiting.Reason == WaitQueued || overdue) && srv.awaitsUpgrade(ctx) {
-		waiting.Description += upgradeHint
-	}
-	return waiting
+	return srv.blockedByType(ctx, e.Type, waiting, justReopened)
 }
-
-// upgradeHint is added to the reason why a queued task waits. It names only a possible cause. A worker that postpones
-// a task until the database is upgraded writes no claim, so the API cannot tell whether that has happened.
-const upgradeHint = `; the database is below format version 3, so if the handler requires that, as a workflow does, the task waits for "taskctl upgrade"`
-
-// awaitsUpgrade reports whether the database format is known to be older than the one that workflows require.
-func (srv *Server) awaitsUpgrade(ctx context.Context) bool {
-	below, _ := srv.formatCache.get("", formatTTL, func() (bool, error) {
-		return errors.Is(srv.Orchestrator.Format.Require(ctx, message.Format3, "workflows"), message.ErrUpgradeRequired), nil
-	})
-	return below
-}
-
-const formatTTL = 5 * time.Second

@@ -70,14 +70,11 @@ func countBlockedKeys(ctx context.Context, source Source) count {
 	return counted(len(blocked.Holders), blocked.Incomplete, err).with(findings{holders: blocked.Holders})
 }
 
-// countLateSchedules also counts those that start no task until the database is upgraded. It also finds those with skipped
-// times that have no task, but does not count them.
+// countLateSchedules also finds those with skipped times that have no task, but does not count them.
 func countLateSchedules(ctx context.Context, source Source) count {
 	views, err := source.Schedules(ctx)
 	skipped := slices.DeleteFunc(slices.Clone(views), func(v operator.ScheduleView) bool { return len(v.NotRun) == 0 })
-	views = slices.DeleteFunc(views, func(v operator.ScheduleView) bool {
-		return !v.Late && (v.Waiting == nil || v.Waiting.Reason != operator.ScheduleNeedsUpgrade)
-	})
+	views = slices.DeleteFunc(views, func(v operator.ScheduleView) bool { return !v.Late })
 	return counted(len(views), false, err).with(findings{schedules: views, skipped: skipped})
 }
 

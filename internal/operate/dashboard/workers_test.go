@@ -11,7 +11,7 @@ import (
 
 func TestWorkers_PageAndBanner(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
-		setup := registry.Setup{Service: registry.ServiceWorker, Queue: "orders", Format: "json", Key: `"<b>"`, Types: []string{"ship"}, Requires: map[string]int{"ship": 99}}
+		setup := registry.Setup{Service: registry.ServiceWorker, Queue: "orders", Format: "json", Key: `"<b>"`, Types: []string{"ship"}}
 		d.submit(`{"type":"letter.print","payload":{}}`)
 		const alarm = "letter.print has tasks"
 		if page := d.do(http.MethodGet, "/", nil).Body.String(); strings.Contains(page, alarm) {
@@ -23,7 +23,7 @@ func TestWorkers_PageAndBanner(t *testing.T) {
 		d.Fixture.Must(worker.Renew(t.Context()))
 		for path, texts := range map[string][]string{
 			"/": {alarm}, "/overview": {alarm}, "/dead-letters": {alarm},
-			"/workers": {alarm, "worker-7", "v1.2.3 abc", "oneeffect v0.4.1", "up to 4", ">live<", "-key &#34;&lt;b&gt;&#34;", "UpgradeRequired", "postpones ship"},
+			"/workers": {alarm, "worker-7", "v1.2.3 abc", "oneeffect v0.4.1", "up to 4", ">live<", "-key &#34;&lt;b&gt;&#34;"},
 		} {
 			page := d.do(http.MethodGet, path, nil).Body.String()
 			for _, text := range texts {

@@ -69,7 +69,7 @@ func (o *Operator) WorkflowSetup() (setup registry.Setup, found bool) {
 		}
 		for _, name := range r.Types {
 			setup, requires[name] = r.Setup, max(requires[name], r.Requires[name])
-			found = found || r.Requires[name] >= message.Format3
+			found = found || r.Requires[name] >= registry.RequiresWorkflow
 		}
 	}
 	setup.Types, setup.Requires = slices.Sorted(maps.Keys(requires)), requires
@@ -218,7 +218,7 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 	switch {
 	case i < 0 && len(s.Types) > 0:
 		return none, l.reject("it has no claim, and message type %q has no handler: check the type; the handlers are %q", l.messageType, s.Types)
-	case i >= 0 && s.Requires[name] < message.Format3 && !l.cancelling:
+	case i >= 0 && s.Requires[name] < registry.RequiresWorkflow && !l.cancelling:
 		return none, l.reject("the handler of type %q is not a workflow, so it reads no signals: register it with HandleWorkflow", name)
 	case lacksScope(s, l.to.Key):
 		return none, l.reject("it has no claim, so its full key is required: pass the event's source or topic, a space and its id")

@@ -10,7 +10,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/deadletter"
 )
 
@@ -27,7 +26,7 @@ type BlockedKeys struct {
 
 // MayBeExclusive reports whether a worker may have an exclusive handler. A 0.7.0 worker registers only the format that one needs.
 func MayBeExclusive(r registry.Registration) bool {
-	return r.Standalone() && slices.ContainsFunc(r.Types, func(name string) bool { return r.Requires[name] >= message.Format7 })
+	return r.Standalone() && slices.ContainsFunc(r.Types, func(name string) bool { return r.Requires[name] >= registry.RequiresExclusive })
 }
 
 // BlockedKeys searches the consumer's claims and dead letters for holders that do not continue by themselves. If only the

@@ -92,6 +92,9 @@ type bulkRun struct {
 // run applies the action to the selected dead letters. It stops at the first failure that is not specific to one
 // dead letter.
 func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
+	if err := b.o.Claims.CheckFormat(ctx); err != nil {
+		return deadletter.Progress{}, err
+	}
 	r, err := b.o.read(ctx, b.Selection)
 	if err != nil {
 		return deadletter.Progress{}, err

@@ -229,10 +229,6 @@ func (l *locator) cancel(ctx context.Context, r CancelRequest) (none Cancellatio
 			return none, err
 		}
 	}
-	// Every format allows a cancel. This records the format of an empty database, which must precede its first claim.
-	if err := l.Claims.RequireFormat(ctx, message.Format1, "a cancel"); err != nil {
-		return none, err
-	}
 	tasks, err := l.tasksToCancel(ctx)
 	switch {
 	case err != nil:

@@ -9,7 +9,6 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/decoder"
 )
 
@@ -31,7 +30,7 @@ var ErrChildName = errors.New("it is the name of a workflow's child, and only a 
 func FindChildren(ctx context.Context, store ChildFinder, setups []registry.Setup, name string) (found []Found, complete bool, _ error) {
 	searched, complete := map[string]bool{}, true
 	for _, s := range setups {
-		if name == "" || !s.Standalone() || searched[s.Consumer] || !slices.ContainsFunc(s.Types, func(t string) bool { return s.Requires[t] >= message.Format3 }) {
+		if name == "" || !s.Standalone() || searched[s.Consumer] || !slices.ContainsFunc(s.Types, func(t string) bool { return s.Requires[t] >= registry.RequiresWorkflow }) {
 			continue
 		}
 		result, err := store.ChildrenNamed(ctx, s.Consumer, decoder.Storable(name))

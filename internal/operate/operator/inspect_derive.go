@@ -10,7 +10,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/worker"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/deadletter"
 	"oneeffect/internal/queue/decoder"
 )
@@ -18,8 +17,7 @@ import (
 // Registered decodes messages with the settings that the current and earlier workers of a source have registered.
 type Registered struct {
 	workers []registeredWorker // the most recently seen first
-	// complete is true if no worker should be missing from workers. That requires every registration to be readable,
-	// and database format 3 or later, because older workers do not register.
+	// complete is true if every registration is readable, so that no worker is missing from workers.
 	complete bool
 
 	onlyProjects bool // the current workers have projections, and no handler
@@ -33,7 +31,7 @@ type registeredWorker struct {
 
 // NewRegistered builds a decoder for each worker registration of the source.
 func NewRegistered(fleet registry.Fleet, source string) Registered {
-	r := Registered{complete: fleet.Format >= message.Format3} // before database format 3, some workers may not have registered
+	r := Registered{complete: true}
 	current := fleet.Current(source)
 	r.onlyProjects = len(current) > 0 && !slices.ContainsFunc(current, func(w registry.Registration) bool { return len(w.Types) > 0 || len(w.Projections) == 0 })
 	for _, w := range fleet.Of(source) {

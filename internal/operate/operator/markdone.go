@@ -147,11 +147,6 @@ func (m *marking) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if !m.DryRun {
-		if err := l.Claims.RequireFormat(ctx, message.Format1, "a mark"); err != nil {
-			return err
-		}
-	}
 	if recorded, _ := l.knownTypes(l.scopes); l.setup.TypeFrom != decoder.NoType && !slices.Contains(recorded, l.messageType) {
 		l.warn("no worker has recorded the message type %q yet: check that taskctl peek lists exactly this type, because messages of any other still run", l.messageType)
 	}

@@ -77,9 +77,9 @@ type Claims interface {
 	KeyEntries(ctx context.Context, consumer, key string) ([]claim.BusinessKeyEntry, error)
 	// IndexBusinessKey adds an entry to that index, which retains it for at least the given time.
 	IndexBusinessKey(ctx context.Context, consumer, key string, entry claim.BusinessKeyEntry, retention time.Duration) error
-	// RequireFormat returns an error if the database's format version is lower than the required one. The error names
-	// the feature.
-	RequireFormat(ctx context.Context, required int, feature string) error
+	// CheckFormat returns message.ErrUpgradeRequired if the database would reject a write. An action calls it before it
+	// sends or removes a message, which it may do without a write.
+	CheckFormat(ctx context.Context) error
 }
 
 // Records reads receipts, reserves repairs, and searches for overdue and waiting claims in Cosmos DB.

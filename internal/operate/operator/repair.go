@@ -18,21 +18,6 @@ import (
 
 var errOtherRepair = errors.New("it is already being repaired with another body, and both could run: if that repair was interrupted, repeat it with the same body; otherwise discard this dead letter")
 
-// requireRepairs requires database format 3 to repair a dead letter that has a claim or names a receipt. An older
-// format allows 0.2.0 workers, which would not check the new body against that claim or receipt.
-func (o *Operator) requireRepairs(ctx context.Context, m deadletter.Message) error {
-	if m.Claim == nil && m.Receipts() == nil {
-		return nil
-	}
-	err := o.Claims.RequireFormat(ctx, message.Format3, "a replay with another payload")
-	if m.Claim == nil && errors.Is(err, message.ErrRefused) {
-		// The database format is stored in the claims container. A deployment with only projections need not have that
-		// container, so allow the repair although the format could not be read.
-		return nil
-	}
-	return err
-}
-
 // recordRepair stores which body an operator has chosen, before the repair is sent. It does nothing for a plain replay.
 func (o *Operator) recordRepair(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	if repaired.NewBody != nil || repaired.RepairedClaim() != "" {

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/deadletter"
 	"oneeffect/internal/queue/decoder"
 )
@@ -39,11 +38,6 @@ func (o *Operator) CheckReplay(a Action, options deadletter.ReplayOptions) error
 func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.ReplayOptions) (deadletter.Progress, error) {
 	if err := o.CheckReplay(a, options); err != nil {
 		return deadletter.Progress{}, err
-	}
-	if options.IfNotFound {
-		if err := o.Claims.RequireFormat(ctx, message.Format7, deadletter.IfNotFoundFeature); err != nil {
-			return deadletter.Progress{}, err
-		}
 	}
 	payloads, err := o.payloadsByClaim(ctx, a, options)
 	if err != nil {
@@ -106,11 +100,6 @@ func (r replayRun) checkReceivers(ctx context.Context, letter deadletter.Message
 	o := r.o
 	if letter.Inherited && o.RolledBack() {
 		return errRolledBack
-	}
-	if letter.Repairs(r.options) {
-		if err := o.requireRepairs(ctx, letter); err != nil {
-			return err
-		}
 	}
 	err := cmp.Or(o.checkRetyped(ctx, letter, m), o.predictRepair(ctx, letter, m))
 	if err == nil && r.DryRun {

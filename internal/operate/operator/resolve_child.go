@@ -59,7 +59,7 @@ func (o *Operator) PlanResolveChild(ctx context.Context, claimID string, r claim
 // rejected child.
 func (o *Operator) endingManager() *claim.Manager {
 	m := o.manager()
-	m.ChallengerMargin, m.Format = claim.OperatorMargin, o.Claims.RequireFormat
+	m.ChallengerMargin = claim.OperatorMargin
 	return m
 }
 

@@ -50,7 +50,8 @@ var bulkBackoff = backoff.Policy{Min: 200 * time.Millisecond, Max: 5 * time.Seco
 func outlastThrottling(ctx context.Context, request func() error) error {
 	for start, retries := time.Now(), 0; ; retries++ {
 		err := request()
-		if !errors.Is(err, message.ErrTransient) && !errors.Is(err, message.ErrUnknown) || time.Since(start) > bulkPatience {
+		busy := errors.Is(err, message.ErrTransient) || errors.Is(err, message.ErrUnknown)
+		if !busy || errors.Is(err, message.ErrUpgradeRequired) || time.Since(start) > bulkPatience {
 			return err
 		}
 		if err := message.Pause(ctx, bulkBackoff.Delay(retries)); err != nil {

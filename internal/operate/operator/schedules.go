@@ -25,12 +25,11 @@ const lateAfter = 2 * schedule.Interval
 
 // The values of ScheduleWait.Reason.
 const (
-	ScheduleNeedsUpgrade = "upgrade-required"
-	ScheduleElsewhere    = "other-consumer"
-	SchedulePaused       = "paused"
-	ScheduleNoWorker     = "no-worker"
-	ScheduleOverlaps     = "previous-task"
-	ScheduleStuck        = "unknown"
+	ScheduleElsewhere = "other-consumer"
+	SchedulePaused    = "paused"
+	ScheduleNoWorker  = "no-worker"
+	ScheduleOverlaps  = "previous-task"
+	ScheduleStuck     = "unknown"
 )
 
 // ScheduleView is the state of one task type's schedule.
@@ -88,7 +87,7 @@ func (o *Operator) Schedules(ctx context.Context) (views []ScheduleView, _ error
 	for _, taskType := range slices.Sorted(maps.Keys(registered)) {
 		s := scheduleState{
 			taskType: taskType, own: schedule.Owner{Consumer: o.ConsumerName(), Schedule: registered[taskType]},
-			pause: circumstances.Types.Pause(taskType), format: o.Fleet.Format,
+			pause: circumstances.Types.Pause(taskType),
 		}
 		err = o.readSchedule(ctx, o.Records.Schedules(), &s)
 		if err != nil {
@@ -171,7 +170,6 @@ type scheduleState struct {
 	taskType string
 	own      schedule.Owner
 	pause    typestate.Pause
-	format   int
 
 	item     schedule.Stored
 	times    cron.Times
@@ -295,8 +293,6 @@ func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 	}
 	wait := s.item.Wait(v.FirstMissed, s.pause, previous)
 	switch {
-	case s.format < message.Format7:
-		return &ScheduleWait{ScheduleNeedsUpgrade, "the database's format has no schedules, and the times that pass never run", message.ErrUpgradeRequired.Error()}, false
 	case owner != s.own.Consumer && isLive(owner):
 		return &ScheduleWait{ScheduleElsewhere, fmt.Sprintf("the workers of consumer %q run it", owner), "if both consumers should run it, give their handlers different names"}, false
 	case wait.Paused:

@@ -112,7 +112,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, to recipient) (w
 	if err != nil {
 		return wire.SignalReceipt{}, SignalError{Err: err}
 	}
-	if err := o.Claims.RequireFormat(ctx, claim.SignalFormat, claim.SignalFeature); err != nil {
+	if err := o.Claims.CheckFormat(ctx); err != nil {
 		return wire.SignalReceipt{}, err
 	}
 	read, err := to.find(ctx, s)

@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/decoder"
 )
 
@@ -55,7 +54,7 @@ func (o *Operator) checkQueue(ctx context.Context, setup registry.Setup, r Start
 	case !r.Receiving && o.Fleet.CheckTarget(source, o.Source.RetryQueue) != nil:
 		return fmt.Errorf("%w: no worker of %s reads queue %q: omit the caller's -retry-queue (Config.RetryQueue), or set it to that of the workers", ErrStartLater, source, o.Source.RetryQueue)
 	}
-	return o.Claims.RequireFormat(ctx, message.Format7, "starting a task")
+	return o.Claims.CheckFormat(ctx)
 }
 
 // checkHandlerAsType rejects a handler's name as the message type, if producers send that handler only other types. The

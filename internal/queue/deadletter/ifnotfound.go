@@ -7,9 +7,6 @@ import (
 	"oneeffect/internal/core/claim"
 )
 
-// IfNotFoundFeature names a replay that depends on a lookup, in the error for a database format that is too low.
-const IfNotFoundFeature = "a replay that depends on a lookup"
-
 // ErrIfNotFoundAlone rejects a replay that depends on a lookup and has another option.
 var ErrIfNotFoundAlone = errors.New("a replay that depends on a lookup accepts no assertion, new key or other payload")
 

@@ -98,7 +98,7 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 		},
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
 		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,
-		ReplaySettle: cfg.ReplaySettle, SendLater: tasks.SendLater, EnsureFormat: db.EnsureFormat, Format: db.RequireFormat, KnownFormat: db.KnownFormat,
+		ReplaySettle: cfg.ReplaySettle, SendLater: tasks.SendLater,
 		Fleet: db.Fleet, Queue: cfg.QueueName(), Timers: bus, Bookmarks: db.Finder(), Log: s.deps.Log, Counters: counters,
 	}
 	if cfg.NotifyTopic != "" {
@@ -168,16 +168,25 @@ func (s *Service) Run(ctx context.Context) error {
 	defer stopObserving()
 	group, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, s.API.ReleaseWaiters)
-	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, s.API.WatchPauses, s.API.WatchFleet, s.dashboard.Run} {
+	for _, loop := range []func(context.Context) error{s.checkStartup, s.API.WatchPauses, s.API.WatchFleet, s.dashboard.Run} {
 		group.Go(func() error { return loop(ctx) })
 	}
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })
 	if !s.cfg.NoList {
 		group.Go(func() error { return s.API.Follow(ctx) })
 	}
-	if !s.cfg.NoEvents {
-		group.Go(func() error { return s.receiver.Run(ctx, o.Handle) })
-	}
+	group.Go(func() error {
+		if err := process.AwaitFormat(ctx, log, s.conns.Cosmos.CheckFormat); err != nil {
+			return err
+		}
+		for _, loop := range []func(context.Context) error{o.Relay, o.Reconcile, o.Clear} {
+			group.Go(func() error { return loop(ctx) })
+		}
+		if s.cfg.NoEvents {
+			return nil
+		}
+		return s.receiver.Run(ctx, o.Handle)
+	})
 	if s.listener != nil {
 		handler := process.Instrument(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.IsNotStream))
 		group.Go(func() error { return process.Serve(ctx, s.listener, handler, s.receiver.Grace) })

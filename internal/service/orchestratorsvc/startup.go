@@ -27,9 +27,6 @@ func (s *Service) checkStartup(ctx context.Context) error {
 	for _, check := range []func(context.Context) (missing bool, err error){s.checkDatabase, s.checkQueue} {
 		for {
 			missing, err := check(ctx)
-			if errors.Is(err, message.ErrUpgradeRequired) {
-				return err
-			}
 			if !missing {
 				s.missing.Store(nil)
 			} else if s.missing.Swap(&err) == nil {
@@ -46,11 +43,7 @@ func (s *Service) checkStartup(ctx context.Context) error {
 func (s *Service) checkDatabase(ctx context.Context) (missing bool, err error) {
 	db := s.conns.Cosmos
 	name := cmp.Or(s.cfg.Containers.Claims, "claims")
-	err = db.EnsureFormat(ctx)
-	if err == nil && s.cfg.NotifyTopic != "" {
-		// An older orchestrator would drop notifications, so require a database format that keeps such releases out.
-		err = db.RequireFormat(ctx, message.Format2, "-notify-topic")
-	}
+	err = db.CheckFormat(ctx)
 	if err == nil {
 		name = cmp.Or(s.cfg.Containers.Executions, "executions")
 		_, err = db.Executions().Load(ctx, "readyz")

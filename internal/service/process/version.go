@@ -48,7 +48,7 @@ func CurrentBuild() Build {
 
 // Registered returns the build information that a process stores in the registry of workers.
 func (b Build) Registered() registry.Build {
-	return registry.Build{Revision: b.Revision, Library: b.Library, MaxFormat: message.LatestFormat}
+	return registry.Build{Revision: b.Revision, Library: b.Library, MaxFormat: message.Format}
 }
 
 // buildOf extracts a Build from info. library is the module path of oneeffect. linked is the version that the

@@ -150,6 +150,9 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 			group.Go(func() error { return s.recheckContainers(ctx) })
 		}
 		registerExit = s.cfg.KeepRegistered(ctx, s.conns.Cosmos, s.setup(), &s.health, err == nil, log)
+		if err := process.AwaitFormat(ctx, log, s.conns.Cosmos.CheckFormatIfAny); err != nil {
+			return err
+		}
 		return s.receive(ctx)
 	})
 	err = group.Wait()

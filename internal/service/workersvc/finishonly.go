@@ -24,39 +24,27 @@ func (c *Config) checkFinishOnly() error {
 	return nil
 }
 
-// confirmFinishOnly reports whether the worker may proceed. With -finish-only, it waits until the database and the source
-// are known to suit that flag. It precedes the registration, which redirects the messages of every tool.
+// confirmFinishOnly reports whether the worker may proceed. With -finish-only, it waits until the source is
+// known to suit that flag. It precedes the registration, which redirects the messages of every tool.
 func (s *Service) confirmFinishOnly(ctx context.Context) (proceed bool, err error) {
 	if !s.cfg.FinishOnly {
 		return true, nil
 	}
 	source := s.cfg.source().Entity()
 	for ctx.Err() == nil {
-		switch err := s.probeFinishOnly(ctx); {
+		switch sessions, err := s.requiresSessions(ctx); {
+		case sessions:
+			return false, fmt.Errorf("finish the tasks of %s: %w", source, errFinishOnlySessions)
 		case err == nil:
 			s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "-finish-only is set, so new messages stay on the source", slog.String("entity", source),
 				slog.String("remedy", "none during a rollback; otherwise remove -finish-only (ONEEFFECT_WORKER_FINISH_ONLY)"))
 			return true, nil
-		case errors.Is(err, message.ErrUpgradeRequired), errors.Is(err, errFinishOnlySessions):
-			return false, fmt.Errorf("finish the tasks of %s: %w", source, err)
 		case ctx.Err() == nil:
-			s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "not receiving yet: cannot check that -finish-only suits the source and the database", slog.Any("err", err))
+			s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "not receiving yet: cannot check that -finish-only suits the source", slog.Any("err", err))
 		}
 		_ = message.Pause(ctx, probeRetry) // the loop checks ctx
 	}
 	return false, nil
-}
-
-func (s *Service) probeFinishOnly(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, probeRetry)
-	defer cancel()
-	sessions, err := s.requiresSessions(ctx)
-	if sessions {
-		return errFinishOnlySessions
-	}
-	// A tool that needs an earlier format would still send to the source, and such a worker would erase the flag from
-	// the registration.
-	return errors.Join(err, s.conns.Cosmos.RequireFormat(ctx, message.Format7, "-finish-only"))
 }
 
 // requiresSessions reports whether the source does. A peek locks nothing and needs no Manage right.

@@ -7,7 +7,6 @@ import (
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/queue/decoder"
 )
 
@@ -21,8 +20,11 @@ func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool)
 		Types: slices.Sorted(maps.Keys(handlers)), Requires: map[string]int{}, Deadlines: map[string]float64{}, KeyWindows: map[string]float64{}, SendTo: c.checkedDestinations(),
 	}
 	for name, h := range handlers {
-		if required, _ := h.Format(); required > message.Format1 {
-			setup.Requires[name] = required
+		switch {
+		case h.Exclusive != nil:
+			setup.Requires[name] = registry.RequiresExclusive
+		case h.Workflow != nil:
+			setup.Requires[name] = registry.RequiresWorkflow
 		}
 		if h.StepTimeout == 0 {
 			setup.KeyWindows[name] = h.KeyWindow().Seconds()

@@ -32,7 +32,7 @@ func (s *Service) runSchedules(ctx context.Context) (stop func()) {
 	setup, db := s.setup(), s.conns.Cosmos
 	for name, own := range setup.Schedules {
 		runner := &schedule.Runner{
-			Type: name, Own: schedule.Owner{Consumer: setup.Consumer, Schedule: own}, Store: db.Schedules(), Format: db.RequireFormat,
+			Type: name, Own: schedule.Owner{Consumer: setup.Consumer, Schedule: own}, Store: db.Schedules(),
 			Claims: &claim.Manager{Store: db.Claims(), Timeout: operatorTimeout}, Pauses: db.Types().Pauses, Start: s.startOccurrence,
 			ClaimID: func(taskType, key string) string { return operator.OccurrenceID(setup, taskType, key) }, Schedules: setup.Schedules,
 			Handlers: setup.Types, Log: s.deps.Log.With(slog.String("type", name)),

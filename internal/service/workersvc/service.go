@@ -193,14 +193,12 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
 			},
 			Renewed: s.reportRenewal,
-			Format:  s.conns.Cosmos.RequireFormat,
 		},
 		Decode:     s.decode,
 		Handlers:   s.handlers,
 		Middleware: s.cfg.Middleware,
 		Publish:    s.publish,
 		Admission:  s.admission,
-		Format:     s.conns.Cosmos.RequireCachedFormat,
 		Peers:      s.peers.lookUp,
 
 		StoreMessage:     s.conns.Cosmos.Claims().StoreMessage,
@@ -280,8 +278,8 @@ func (s *Service) start(ctx context.Context) (reachable bool, err error) {
 	if s.cfg.Lock != 0 {
 		s.handlerFor(ctx, s.cfg.Lock)
 	}
-	err = s.checkClaims(ctx) // also gives an empty database its format version
-	if errors.Is(err, cosmos.ErrNoClock) {
+	err = s.checkClaims(ctx)
+	if errors.Is(err, cosmos.ErrNoClock) || errors.Is(err, message.ErrUpgradeRequired) {
 		return false, err
 	}
 	if err != nil {

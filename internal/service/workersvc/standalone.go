@@ -149,6 +149,13 @@ func (s *Service) receive(ctx context.Context) error {
 	if err := s.awaitContainers(ctx); err != nil {
 		return err
 	}
+	checkFormat := s.conns.Cosmos.CheckFormat
+	if len(s.handlers) == 0 {
+		checkFormat = s.conns.Cosmos.CheckFormatIfAny
+	}
+	if err := process.AwaitFormat(ctx, s.deps.Log, checkFormat); err != nil {
+		return err
+	}
 	defer s.startRelays(ctx)()
 	defer s.runSQLOutboxes(ctx)()
 	stopWatching, err := s.watchOverdue(ctx)

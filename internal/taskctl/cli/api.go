@@ -133,10 +133,9 @@ var adviceByKind = map[api.Problem]string{
 	api.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
 	api.Misdirected:     "use a loopback address: --orchestrator-url http://127.0.0.1:8080",
 
-	api.NoSuchResource:  "taskctl list shows the existing executions",
-	api.NotPossible:     "taskctl get shows what can be done, and taskctl timeline its history",
-	api.UpgradeRequired: "replace all processes of the previous release, then run taskctl upgrade",
-	api.Changed:         "taskctl get shows the current state",
+	api.NoSuchResource: "taskctl list shows the existing executions",
+	api.NotPossible:    "taskctl get shows what can be done, and taskctl timeline its history",
+	api.Changed:        "taskctl get shows the current state",
 
 	api.InvalidExecution: "correct the submission; see taskctl submit --help",
 	api.BodyTooLarge:     "put the data elsewhere and submit a reference to it",

@@ -52,7 +52,7 @@ func startWithTypes(t *testing.T, types ...string) *system {
 	s := startExisting(t)
 	s.register("w1", registry.Setup{
 		Service: registry.ServiceWorker, Queue: "orders", Consumer: "orders", Format: "json", Key: ".body.id",
-		Type: "ship", Types: []string{"ship"}, Requires: map[string]int{"ship": message.Format3},
+		Type: "ship", Types: []string{"ship"}, Requires: map[string]int{"ship": registry.RequiresWorkflow},
 	})
 	for _, name := range types {
 		s.Must(s.OpenCosmos("worker").Finder().AddScopes(t.Context(), []registry.Scope{{Consumer: "orders", Type: name}}))

@@ -186,7 +186,7 @@ func (a *app) doctorDeployment(ctx context.Context) error {
 	}
 	d.addDatabase(observed)
 	if len(observed.Differences) == 0 {
-		d.addFormat(db.StoredFormat(ctx))
+		d.addFormat(ctx, db)
 	}
 	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
 	fleet := a.Survey(ctx).Fleet
@@ -319,15 +319,13 @@ func (d *deployment) addContainers(check string, o cosmos.Observed, holds, remed
 	}
 }
 
-// addFormat adds a warning if the database format version is below the latest. err is the error from reading that
-// version.
-func (d *deployment) addFormat(version int, err error) {
-	switch {
-	case err != nil:
+// addFormat adds a finding if the services would reject the database's format version.
+func (d *deployment) addFormat(ctx context.Context, db *cosmos.Database) {
+	version, err := db.Format(ctx)
+	if err != nil {
 		d.findings = append(d.findings, finding{Check: "format", State: stateUnknown, Detail: err.Error()})
-	case version != 0 && version < message.LatestFormat:
-		detail := fmt.Sprintf("the database is at format version %d, and the latest is %d: taskctl upgrade --help lists what each adds", version, message.LatestFormat)
-		d.findings = append(d.findings, finding{"format", "warning", detail, message.ErrUpgradeRequired.Error()})
+	} else if err := db.RejectFormat(version); err != nil {
+		d.findings = append(d.findings, finding{"format", stateBroken, err.Error(), command.FormatAdvice})
 	}
 }
 

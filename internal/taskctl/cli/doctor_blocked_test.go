@@ -104,7 +104,7 @@ func TestDoctor_NamesTheHolderOfABlockedKey(t *testing.T) {
 // storeHolders registers an exclusive type as a 0.7.0 worker does, and stores n copies of a claim, each with its own key.
 func (s *shop) storeHolders(n int, c claim.Claim) {
 	db := s.OpenCosmos("worker")
-	setup := registry.Setup{Queue: "orders", Consumer: "orders", Format: "json", Types: []string{"pay"}, Requires: map[string]int{"pay": message.Format7}}
+	setup := registry.Setup{Queue: "orders", Consumer: "orders", Format: "json", Types: []string{"pay"}, Requires: map[string]int{"pay": registry.RequiresExclusive}}
 	s.Must(db.Registrar(setup, "worker", "0.7.0").Renew(s.Context()))
 	for i := range n {
 		key := fmt.Sprint("payout-", i)

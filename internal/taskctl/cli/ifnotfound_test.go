@@ -31,9 +31,6 @@ func TestIfNotFound_SelectsOnAnExistingQueue(t *testing.T) {
 		s.setJournal(t, key, j)
 	}
 	const replay, now = "dead-letters replay --queue=shop --reason=r --if-not-found ", " --replay-settle=0s"
-	s.setFormat("6")
-	s.expectOnly(t, replay+"--all"+now, command.ExitFailed, "taskctl upgrade")
-	s.setFormat("7")
 	s.expectOnly(t, replay+"--all --assert-not-applied", command.ExitUsage, "if-not-found & assert-not-applied")
 	s.expectOnly(t, replay+"--all", command.ExitFailed, "findable & rejected")
 	s.expectOnly(t, replay+"blind"+now, command.ExitFailed, "blind & rejected & no lookup")

@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
 	"oneeffect/internal/queue/decoder"
@@ -97,19 +95,6 @@ func TestSchedules_AreLateIfLiveWorkersCannotStartATime(t *testing.T) {
 		s.expect("doctor", command.ExitOK, "schedule ship & holds & 1 missed")
 		time.Sleep(2 * time.Minute)
 		s.expect("doctor", command.ExitFailed, "schedule ship & late & log")
-	})
-}
-
-func TestSchedules_NeedAnUpgrade(t *testing.T) {
-	inShop(t, func(s *shop) {
-		claims, err := s.CosmosSDK("test").NewContainer("oneeffect", "claims")
-		s.Must(err)
-		_, err = claims.UpsertItem(s.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6}`), nil)
-		s.Must(err)
-		s.startWorker(everyFiveMinutes(0, message.MissedAll))
-		s.expect("schedules", command.ExitOK, "ship & upgrade-required | taskctl upgrade")
-		s.expect("doctor", command.ExitOK, "schedule ship & warning & taskctl upgrade")
-		s.expect("start 1 ship", command.ExitFailed, "taskctl upgrade")
 	})
 }
 

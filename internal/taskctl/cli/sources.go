@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -110,9 +109,6 @@ func (w sourceWorkers) liveness(ifNone string) finding {
 	r := w.setups[0]
 	if worker := r.Workers[0]; worker.Stalled != "" {
 		return stallFinding(w.Entity(), ifNone, worker)
-	}
-	if waiting := w.Fleet.UpgradeRequired(r.Setup); len(waiting) > 0 {
-		return finding{w.Entity(), ifNone, "the worker postpones " + plain(strings.Join(waiting, ", ")), message.ErrUpgradeRequired.Error()}
 	}
 	if others := stallWarnings(registry.Fleet{Now: w.Fleet.Now, Registrations: w.setups}); len(others) > 0 {
 		return others[0]

@@ -66,9 +66,7 @@ func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.Tas
 		return nil, command.EndpointError(a.Endpoint, err)
 	}
 	p.By, p.At = a.ID, time.Now().UTC()
-	if err := db.Types().SetPause(ctx, p); errors.Is(err, message.ErrUpgradeRequired) {
-		return nil, command.Failed(err, "see taskctl upgrade --help")
-	} else if err != nil {
+	if err := db.Types().SetPause(ctx, p); err != nil {
 		return nil, command.EndpointError(a.Endpoint, err)
 	}
 	// Read the pause again, because an earlier one may have started it.

@@ -84,10 +84,6 @@ func (a *app) showWorkers(report registry.Report) error {
 		if w.FinishOnly {
 			state += ", finish-only"
 		}
-		if len(w.UpgradeRequired) > 0 {
-			state += ", UpgradeRequired"
-			report.Warnings = append(report.Warnings, fmt.Sprintf("worker %s postpones %s: replace all processes of earlier releases, then run taskctl upgrade", w.ID, strings.Join(w.UpgradeRequired, ", ")))
-		}
 		if w.Cause != "" {
 			a.warn("worker " + w.ID + " is " + w.State + ": " + w.Cause)
 		}

@@ -59,8 +59,8 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	}
 	// Workers of earlier releases do not register. If such a worker may exist, wait until its last write can no longer
 	// be applied. A lease that remains after all registered workers have stopped proves that there is such a worker.
-	// There may also be one if the database is below format version 3, or has no registrations.
-	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
+	// There may also be one if the database has an earlier format version, or has no registrations.
+	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format || len(fleet.Registrations) == 0) {
 		// Add a second, because fleet.Now comes from the clock of Cosmos DB, which has only whole seconds.
 		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second)
 	}

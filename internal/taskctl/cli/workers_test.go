@@ -25,7 +25,7 @@ import (
 
 func (s *system) register(id string, setup registry.Setup) {
 	worker := s.OpenCosmos(id).Registrar(setup, id, "v1")
-	worker.SetBuild(registry.Build{Revision: "0123456789abcdef", Library: "v0.4.1", MaxFormat: message.LatestFormat})
+	worker.SetBuild(registry.Build{Revision: "0123456789abcdef", Library: "v0.4.1", MaxFormat: message.Format})
 	s.Must(worker.Renew(s.Context()))
 }
 
@@ -59,7 +59,7 @@ func TestWorkers_WithAndWithoutAnOrchestrator(t *testing.T) {
 	s.expect(t, "workers", command.ExitOK, "worker & registered")
 	s.register("w1", registry.Setup{
 		Service: registry.ServiceWorker, Queue: "orders", RetryQueue: "later", EventsTopic: "done", Format: "json", Consumer: "shop", Key: ".body.id", KeyFunc: true, Type: "ship", TypeFrom: "none",
-		Types: []string{"ship"}, Requires: map[string]int{"ship": message.LatestFormat + 1}, Projections: []registry.Projection{{Type: "paid", Container: "balances"}},
+		Types: []string{"ship"}, Requires: map[string]int{"ship": registry.RequiresWorkflow}, Projections: []registry.Projection{{Type: "paid", Container: "balances"}},
 	})
 	orchestrator, _ := services.StartOrchestrator(s.Fixture, "orchestrator", func(*orchestratorsvc.Config, *process.Deps) {})
 	url := s.ListenHTTP(orchestrator.API.Handler())
@@ -75,11 +75,11 @@ func TestWorkers_WithAndWithoutAnOrchestrator(t *testing.T) {
 		}
 		if lists = append(lists, fmt.Sprintf("%+v", listed.Workers)); len(listed.Workers) != 1 || lists[len(lists)-1] != lists[0] {
 			t.Errorf("the lists differ: %q", lists)
-		} else if w := listed.Workers[0]; w.Version != "v1" || w.Revision != "0123456789abcdef" || w.LibraryVersion != "v0.4.1" || w.MaxFormatVersion != message.LatestFormat {
+		} else if w := listed.Workers[0]; w.Version != "v1" || w.Revision != "0123456789abcdef" || w.LibraryVersion != "v0.4.1" || w.MaxFormatVersion != message.Format {
 			t.Errorf("the versions are missing: %+v", w)
 		}
 	}
-	s.expect(t, "workers", command.ExitOK, "w1 & live & UpgradeRequired & v1 & 0123456789ab & .body.id & ship & balances", "w1 & ship & taskctl upgrade")
+	s.expect(t, "workers", command.ExitOK, "w1 & live & v1 & 0123456789ab & .body.id & ship & balances")
 
 	s.expect(t, "get --queue orders 1", command.ExitFailed, errNoClaim.Error()+` & "shop"`)
 	s.register("w2", registry.Setup{Queue: "orders", Format: "json", Consumer: "other"})

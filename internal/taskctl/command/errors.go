@@ -65,6 +65,8 @@ func EndpointError(endpoint string, err error) error {
 		return nil
 	case errors.Is(err, context.Canceled):
 		return Failed(err, "the command was interrupted: run it again")
+	case errors.Is(err, message.ErrUpgradeRequired):
+		return Failed(err, FormatAdvice)
 	case errors.Is(err, delivery.ErrDeadLettersForwarded):
 		return Failed(err, "the entity's settings name the destination; see Forwarding and partitioning in docs/reference/queue-rules.md")
 	case servicebus.WhyUnavailable(err) != "":
@@ -76,6 +78,9 @@ func EndpointError(endpoint string, err error) error {
 	}
 	return Failed(err, "check your permissions, the resource name and the key for "+endpoint)
 }
+
+// FormatAdvice follows the error for a database of another format version, which itself names the fix.
+const FormatAdvice = "see Database formats in docs/reference/upgrading.md"
 
 // NoResponse reports whether err means that an endpoint did not respond.
 func NoResponse(err error) bool {
