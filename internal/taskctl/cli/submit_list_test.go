@@ -28,6 +28,8 @@ func TestSubmit_RejectsAFileThatMayBeOneTaskOrAList(t *testing.T) {
 		{submit(`{"total":2,"value":`+list+"}") + " --split", command.ExitUsage, "--split"},
 		{submit(list) + " --split", command.ExitUsage, "--split"},
 		{submit(`{"n":1}`) + " --split", command.ExitUsage, "--split"},
+		{submit("{\"value\":[\n{\"n\":NaN},\n{\"n\":2}\n]}") + " --split", command.ExitUsage, "line 2 & invalid JSON"},
+		{submit(`{"value":[{"n":1},`) + " --split", command.ExitUsage, "line 1 & invalid JSON"},
 		{submit("n,m\n1,2\n") + " --split", command.ExitUsage, "--split"},
 		{submit(`{"value":[{"n":1}]}` + "\n" + `{"value":[{"n":2}]}`), command.ExitFailed, "line 1 & --split & 90 days & --accept-lines 1"},
 	})

@@ -95,7 +95,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	isJSON := false
 	switch head := trim(start); {
 	case len(o.Columns) > 0:
-	case isJSONDocument(head) || mayWrapList(head):
+	case isJSONDocument(head) || mayWrapList(head) || o.Split && bytes.HasPrefix(head, []byte("{")):
 		isJSON = true
 	case len(head) == 0 || head[0] == '{' || hasObjectLine(head):
 		if err := cmp.Or(doubtLines(start), o.rejectSplit()); err != nil {

@@ -131,6 +131,9 @@ func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
 	w, err := readWrapper(text)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && o.Split {
+		return nil, fmt.Errorf("line %d: %w", lineOf(text, syntax.ByteOffset), describe(err))
+	}
 	mayBeList := err == nil && !o.Accept.has(line)
 	if object := trim(text); mayBeList && len(object) <= maxLine {
 		var whole Row
