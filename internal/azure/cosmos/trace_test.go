@@ -36,7 +36,7 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	db := w.open(func(o *cosmos.Options) {
 		o.Tracing, o.Meter = traces.Azure(), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
-	})
+	}).AfterFormatCheck()
 	ctx, request := traces.Traces.Tracer("test").Start(t.Context(), "process tasks")
 	record := db.Claims().Record("82f3")
 	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.StatusInProgress, TTL: 60}); err != nil {
@@ -140,7 +140,7 @@ func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) {
 		reader := sdkmetric.NewManualReader()
 		db := w.open(func(o *cosmos.Options) {
 			o.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
-		})
+		}).AfterFormatCheck()
 		pair := func(status, times int) error {
 			w.Arm(control.Rule{
 				Match: control.Match{Service: "cosmos", Entity: "inventory", Operation: "batch"}, Do: "answer", Status: status, Times: times, RetryAfter: control.Duration(time.Second),
@@ -176,7 +176,7 @@ func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) {
 			db := w.open(func(o *cosmos.Options) {
 				o.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 				o.Throttled = func() { calls++ }
-			})
+			}).AfterFormatCheck()
 			rolledBack := respondWith(http.StatusMultiStatus, "", test.results)
 			w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 				response, err := rolledBack(r)

@@ -33,10 +33,12 @@ func withEnv(t *testing.T, test func(t *testing.T, w *env)) {
 	})
 }
 
-// open returns a client that fault rules and events refer to by name.
+// open returns a client that fault rules and events refer to by name. It has checked the format, as a service does at its start.
 func (w *env) open(name string) *cosmos.Database {
 	w.t.Helper()
-	return w.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = timeout })
+	db := w.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = timeout })
+	w.Must(db.CheckFormat(w.Context()))
+	return db
 }
 
 // timeout limits one Cosmos DB operation.
@@ -118,11 +120,11 @@ func (w *env) release(rule, action string) {
 func (w *env) resetRequests() { w.mark = w.hub.Last() }
 
 // requests lists a client's requests to the claims container, such as "create 201", in the order of their
-// responses. It omits requests that a fault rule dropped before they were applied.
+// responses. It omits the check of the format, and requests that a fault rule dropped before they were applied.
 func (w *env) requests(client string) []string {
 	var all []string
 	for _, e := range w.hub.Events(w.mark) {
-		if e.Service == "cosmos" && e.Kind == "request" && e.Entity == "claims" && e.Client == client {
+		if e.Service == "cosmos" && e.Kind == "request" && e.Entity == "claims" && e.Key != "~format" && e.Client == client {
 			all = append(all, fmt.Sprintf("%s %d", e.Operation, e.Status))
 		}
 	}
