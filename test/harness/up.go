@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"oneeffect/internal/service/embedded/connect"
 	"oneeffect/internal/service/inventory"
 )
 
@@ -60,11 +61,16 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	if err := s.emulator(ctx, "-amqp", *amqp, "-cosmos", *cosmos, "-downstream", *downstream, "-control", *control, "-data", *data); err != nil {
 		return err
 	}
-	db, err := s.database(ctx)
+	err = connect.AwaitUpgrade(ctx, stderr, s.cosmosURL(), func(ctx context.Context) error {
+		db, err := s.database(ctx)
+		if err == nil {
+			db.Close()
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	db.Close()
 	if err := s.orchestrator(ctx, *api); err != nil {
 		return err
 	}

@@ -91,7 +91,10 @@ func (t Tool) dev(ctx context.Context, args []string) (err error) {
 	if err := d.serveEmulators(listening, demo); err != nil {
 		return err
 	}
-	for _, start := range []func(context.Context) error{d.setup, d.startWorker, d.startOrchestrator, d.startProjector} {
+	if err := connect.AwaitUpgrade(running, t.Stderr, d.url("cosmos"), d.setup); err != nil {
+		return err
+	}
+	for _, start := range []func(context.Context) error{d.startWorker, d.startOrchestrator, d.startProjector} {
 		if err := start(running); err != nil {
 			return err
 		}

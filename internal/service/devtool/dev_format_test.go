@@ -1,0 +1,60 @@
+package devtool
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect/internal/azure/cosmos"
+)
+
+// The emulator runs inside "oneeffect dev", so dev must not exit while its data waits for taskctl upgrade.
+func TestDev_WaitsForTheUpgradeOfItsData(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	data := "-data=" + t.TempDir()
+	env, stop := startDev(t, data)
+	key, err := azcosmos.NewKeyCredential(env.Get("COSMOS_KEY"))
+	must(err)
+	client, err := azcosmos.NewClientWithKey(env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"), key, nil)
+	must(err)
+	defer client.Close()
+	claims, err := client.NewContainer(cosmos.DefaultDatabase, "claims")
+	must(err)
+	_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6,"ttl":-1}`), nil)
+	must(err)
+	stop()
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	reader, writer := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		defer writer.Close()
+		done <- Tool{Stdout: writer, Stderr: writer}.Run(ctx, append(slices.Clone(freePorts), data))
+	}()
+	advice, upgraded := regexp.MustCompile(`COSMOS_KEY='(.+)' taskctl upgrade --cosmos-endpoint (\S+)`), false
+	for lines := bufio.NewScanner(reader); lines.Scan(); {
+		if command := advice.FindStringSubmatch(lines.Text()); command != nil {
+			db, err := cosmos.Open(cosmos.Options{Key: command[1], Endpoint: command[2]})
+			must(err)
+			upgraded, err = db.Upgrade(ctx)
+			db.Close()
+			must(err)
+		} else if lines.Text() == "ready" {
+			cancel()
+		}
+	}
+	if must(<-done); !upgraded {
+		t.Error("dev started without the upgrade")
+	}
+}
