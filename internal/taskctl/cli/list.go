@@ -3,11 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"oneeffect/client"
@@ -137,10 +135,6 @@ func (a *app) listPages(ctx context.Context, o client.ListOptions, limit int) (l
 	for range maxPages {
 		o.Limit = min(limit-len(l.Executions), pageSize)
 		page, err := a.api.ListPage(ctx, o)
-		if e, ok := errors.AsType[*client.Error](err); ok && o.Details && strings.Contains(e.Detail, `"details"`) { // an orchestrator of the first release rejects the query parameter "details"
-			o.Details = false
-			page, err = a.api.ListPage(ctx, o)
-		}
 		if err != nil {
 			return l, a.apiError(err)
 		}
