@@ -17,7 +17,7 @@ const maxValueStart = 120
 type LargeValue struct {
 	Bytes   int       `json:"bytes,omitzero"`   // the size of the JSON, if it is known
 	Start   string    `json:"start,omitzero"`   // the start of the JSON, for operators
-	Digest  string    `json:"digest,omitzero"`  // the SHA-256 of the JSON, in hex; requires database format 5
+	Digest  string    `json:"digest,omitzero"`  // the SHA-256 of the JSON, in hex
 	Until   time.Time `json:"until,omitzero"`   // when the item expires, by the clock of Cosmos DB, unless the task finishes
 	Problem string    `json:"problem,omitzero"` // why the value was not stored; never quotes it
 }

@@ -55,8 +55,7 @@ func (s *TypeStore) Pauses(ctx context.Context) ([]typestate.Pause, error) {
 // callback returns a different list of outages, Share stores that list. After a conflict, it calls the callback
 // again.
 //
-// Pauses and outages are in one item, so polling for the outages costs no extra request. A process of release
-// 0.3.0 drops the outages when it writes a pause.
+// Pauses and outages are in one item, so polling for the outages costs no extra request.
 func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []typestate.Outage) (typestate.Shared, error) {
 	list, err := s.pauses.modify(ctx, func(list *storedList[typestate.Pause]) (changed bool) {
 		before := list.outages

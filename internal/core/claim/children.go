@@ -33,7 +33,7 @@ type Parent struct {
 	Expects    journal.Example `json:"expects,omitzero"`    // an example of that result
 }
 
-// Children is what a parent's claim records about its children. It requires database format 5.
+// Children is what a parent's claim records about its children.
 type Children struct {
 	Total int `json:"total"` // the number of the newest child; it never decreases
 

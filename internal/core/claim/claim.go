@@ -61,8 +61,7 @@ type Claim struct {
 	// LeaseSeconds is how long the holder's lease lasts after each of its writes.
 	LeaseSeconds int `json:"leaseSeconds"`
 	// HolderWrite records when the lease holder last wrote, if a signal or cancel request was written since. The
-	// lease counts from that time, so other writers do not extend it (C23). An older worker that ignores this
-	// field is still safe: it merely waits longer before a takeover.
+	// lease counts from that time, so other writers do not extend it (C23).
 	HolderWrite HolderWrite `json:"holderWrite,omitzero"`
 	// Starts counts this run's interrupted attempts, plus the current attempt: acquiring the claim adds 1, and
 	// releasing it subtracts 1. A workflow resets it to 1 with each journal entry and each round. MaxStarts limits it,
@@ -90,7 +89,7 @@ type Claim struct {
 	// The later of the two applies, so read it through Deadlines.
 	Deadline time.Time `json:"deadline,omitzero"`
 	// NotAfter is the time after which no worker runs the task. It is set only once a workflow has extended the
-	// notAfter of its message, as a wait does, so read it through LastsUntil. It requires database format 3.
+	// notAfter of its message, as a wait does, so read it through LastsUntil.
 	NotAfter time.Time `json:"notAfter,omitzero"`
 	// LongAttachments is set once a stored message or a large result is retained for a long wait. The end of the task
 	// then shortens their life: see Manager.Retire.
@@ -104,28 +103,27 @@ type Claim struct {
 	// FirstMessage has the MessageId that the handler gets in every attempt (C40). Read it through FirstMessageID.
 	FirstMessage *FirstMessage `json:"firstMessage,omitzero"`
 	// Carrier identifies the message that continues a workflow. It is set once the wake-up message of a signal has
-	// replaced the producer's message (C27). It requires database format 4.
+	// replaced the producer's message (C27).
 	Carrier Carrier `json:"carrier,omitzero"`
 	// MovingTo is set only in a claim that holds signals and has no message. It is the id of the claim to which those
-	// signals are being moved, so that no other task gets them (C30). It requires database format 4.
+	// signals are being moved, so that no other task gets them (C30).
 	MovingTo string `json:"movingTo,omitzero"`
 
 	// Children and successors.
 
-	// Parent is set if the task is a child. It requires database format 5.
+	// Parent is set if the task is a child.
 	Parent *Parent `json:"parent,omitzero"`
 	// Children counts the children of a workflow, and has the progress of those of its pending step (C36).
 	Children Children `json:"children,omitzero"`
-	// Successor is the id of the task that has taken over the work of a rejected child (C41). Release 0.6.0 starts
-	// successors without setting it.
+	// Successor is the id of the task that has taken over the work of a rejected child (C41). A child whose
+	// successor release 0.6.0 started lacks it.
 	Successor string `json:"successor,omitzero"`
 	// EarlierChildren is set in a successor whose predecessor had children. Its own replace those with the same names.
 	EarlierChildren EarlierChildren `json:"earlierChildren,omitzero"`
 
 	// Exclusive keys.
 
-	// Exclusion has the hash of the key with which the task excludes others, and its wait for that key (exclusive/X5). It
-	// requires database format 7.
+	// Exclusion has the hash of the key with which the task excludes others, and its wait for that key (exclusive/X5).
 	Exclusion Exclusion `json:"exclusive,omitzero"`
 
 	// Repairs.
@@ -133,8 +131,7 @@ type Claim struct {
 	// Repairs lists an operator's replacements of the payload, oldest first. Fingerprint and Digits describe the newest.
 	Repairs []Repair `json:"repairs,omitzero"`
 	// NextRepair is the body that an operator has chosen for the next run of a failed task of an existing queue
-	// (C33). It is obsolete once that run has started, so read it through PendingRepair. Release 0.4.0 preserves it,
-	// but does not obey it.
+	// (C33). It is obsolete once that run has started, so read it through PendingRepair.
 	NextRepair *NextRepair `json:"nextRepair,omitzero"`
 	// ProvenRun shows whether the journal still records every call, from any run, that may have had an effect. While it
 	// does, ProvenRun equals Run, or is 0 in the first run. Only then may an operator replace the payload (C20).
@@ -147,8 +144,7 @@ type Claim struct {
 	// Cancellation records who has cancelled a task of an existing queue, and why (C32). If the task had no
 	// message yet, Fingerprint is empty.
 	Cancellation *Cancellation `json:"cancellation,omitzero"`
-	// Replays records who has replayed a task of an existing queue, and why, oldest first, up to MaxReplays. Release
-	// 0.6.0 preserves it, adds nothing to it, and removes it in an erase.
+	// Replays records who has replayed a task of an existing queue, and why, oldest first, up to MaxReplays.
 	Replays []Replayed `json:"replays,omitzero"`
 	// Erasure records who has erased the task's data, and why (C35). The claim then has no journal and no
 	// attempts. Origin has no key, and only a digest of the MessageId.
@@ -159,10 +155,9 @@ type Claim struct {
 	// Attempts is the history: the first attempt and the newest ones, up to MaxAttempts.
 	Attempts []Attempt `json:"attempts"`
 	// Labels has the names and values that the handler derives from the payload, for searches. It is never changed in
-	// place, because copies of a Claim share it. It requires database format 7.
+	// place, because copies of a Claim share it.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Progress is the newest value of SetProgress, as a string of JSON, so that Cosmos DB cannot change its numbers.
-	// Release 0.7.0 preserves it, even in a repair, and removes it in an erase.
 	Progress string `json:"progress,omitzero"`
 	// Warning is the newest warning about a result, such as that it could not be encoded.
 	Warning string `json:"warning,omitzero"`
@@ -192,7 +187,7 @@ type Origin struct {
 	Key       string `json:"key"`                // the business key that was found in the message
 	MessageID string `json:"messageId,omitzero"` // the message that created the claim; not part of the ID
 	// TypeFrom is set if -type-from gave the type, so that the claim is never another message's former one (worker/W8).
-	// It is stored as Document.TypeFrom, because older releases preserve only the unknown fields of the top level.
+	// It is stored as Document.TypeFrom, because a release that lacks a field preserves only the unknown fields of the top level.
 	TypeFrom bool `json:"-"`
 }
 

@@ -64,7 +64,7 @@ type Execution struct {
 	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest time at which the task may start
 	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key
 
-	// IfNotFoundRun is the newest run that may repeat a call if the step's lookup finds nothing. It requires format version 7.
+	// IfNotFoundRun is the newest run that may repeat a call if the step's lookup finds nothing.
 	IfNotFoundRun int `json:"ifNotFoundRun,omitzero"`
 
 	Key string `json:"key,omitzero"` // the idempotency key of the submission; see BusinessKey
@@ -72,7 +72,7 @@ type Execution struct {
 	KeyFromValues bool `json:"keyFromValues,omitzero"` // taskctl derived the key from a row of a file
 	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // the run that an operator has started to resolve; its payload can no longer be repaired
 
-	// Repairs lists the replacements of the payload by operators, and requires format version 3. After a repair,
+	// Repairs lists the replacements of the payload by operators. After a repair,
 	// Payload is the newest payload, while Request and Digits still describe the submitted one.
 	Repairs []Repair `json:"repairs,omitzero"`
 

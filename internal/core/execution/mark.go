@@ -1,8 +1,7 @@
 package execution
 
 // A Mark on an execution records that the task of one run may not have been sent. It is cheaper than writing and
-// deleting an outbox entry. A mark is ignored once its run has finished, so no write is needed to clear it then. Marks
-// require database format 3.
+// deleting an outbox entry. A mark is ignored once its run has finished, so no write is needed to clear it then.
 type Mark struct {
 	ExecutionID string `json:"id"`
 	Run         int    `json:"run"`

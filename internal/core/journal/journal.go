@@ -45,11 +45,10 @@ type Journal struct {
 
 	// KeyRun is the run in which a replay or repair chose new idempotency keys, or 0. It is part of those keys.
 	KeyRun int `json:"keyRun,omitzero"`
-	// Inherited is set if the task sends the idempotency keys of a rejected child (claim/C38). It requires database
-	// format 6.
+	// Inherited is set if the task sends the idempotency keys of a rejected child (claim/C38).
 	Inherited InheritedKeys `json:"inheritedKeys,omitzero"`
 
-	// Workflows. They require database format 3.
+	// Workflows.
 
 	// Workflow is the journal of a workflow, and nil for a fixed list of steps.
 	Workflow *Workflow `json:"workflow,omitzero"`
@@ -59,7 +58,7 @@ type Journal struct {
 	// SignalsFrom is the run in which an operator last replaced the payload, or 0. Signals of earlier runs are not
 	// consumed, because they may be approvals of the old payload; see Withholds.
 	SignalsFrom int `json:"signalsFrom,omitzero"`
-	// Rounds summarises the rounds that a workflow has ended with Continue (claim/C28). It requires database format 4.
+	// Rounds summarises the rounds that a workflow has ended with Continue (claim/C28).
 	Rounds Rounds `json:"rounds,omitzero"`
 }
 
@@ -90,8 +89,7 @@ type Pending struct {
 	// Accepted is the asynchronous operation that the step's call started. While it is set, the worker polls the
 	// operation and never repeats the call.
 	Accepted *Operation `json:"accepted,omitzero"`
-	// IfNotFound is set by a replay that may call the step only after a lookup has found nothing (claim/C39). It
-	// requires database format 7.
+	// IfNotFound is set by a replay that may call the step only after a lookup has found nothing (claim/C39).
 	IfNotFound bool `json:"ifNotFound,omitzero"`
 }
 
@@ -114,7 +112,7 @@ type Failure struct {
 	StoredRejection bool `json:"storedRejection,omitzero"`
 	// Rejection is set if the failure has cancelled a child. It is the error that the parent gets.
 	Rejection *handler.Rejection `json:"rejection,omitzero"`
-	// Replaceable is set with Rejection if the child may get a successor. It requires database format 6.
+	// Replaceable is set with Rejection if the child may get a successor.
 	Replaceable bool `json:"replaceable,omitzero"`
 	// Lacks names the finished step whose value was needed, but is too large or gone. Read it through LackedValue.
 	Lacks string `json:"lacksValueOf,omitzero"`

@@ -29,7 +29,7 @@ type PlannedStep struct {
 
 	// AtMostOnce marks a non-idempotent step if the plan has several. If it has only one, Plan.NonIdempotent names it.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
-	// AtLeastOnce marks a step that is repeated without a key. It requires database format 6.
+	// AtLeastOnce marks a step that is repeated without a key.
 	AtLeastOnce bool `json:"atLeastOnce,omitzero"`
 
 	// The following fields describe a workflow's step. When an operator resolves the step, they are used to write its
@@ -42,8 +42,7 @@ type PlannedStep struct {
 	Listed     bool `json:"listed,omitzero"`     // the step belongs to a fixed list of steps
 	Last       bool `json:"last,omitzero"`       // the step's result is also the result of the task
 
-	// Route and Expects are shown to operators. A worker of release 0.3.0 drops both fields when it writes the claim,
-	// so they may be missing but are never outdated.
+	// Route and Expects are shown to operators. They are missing in a claim that release 0.3.0 wrote last.
 
 	Route   handler.Route `json:"route,omitzero"`   // the downstream that the step calls, and how it sends the idempotency key
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read

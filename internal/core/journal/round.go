@@ -10,7 +10,7 @@ import (
 const maxPastResolves = 2 * 16
 
 // Rounds summarises the rounds that a workflow has ended with Continue. Its size is limited, whatever the number
-// of rounds. It requires format version 4.
+// of rounds.
 type Rounds struct {
 	// Ended counts the ended rounds. It must never decrease, because later steps' idempotency keys include the round.
 	Ended int `json:"ended"`

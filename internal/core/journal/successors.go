@@ -3,7 +3,7 @@ package journal
 import "slices"
 
 // A finished claim never reopens, so a replay cannot run a rejected child again. It starts a successor instead: a new
-// child that takes the place of the rejected one in its step (claim/C38). Successors require database format 6.
+// child that takes the place of the rejected one in its step (claim/C38).
 
 // RejectedChildren lists the children of a step that may get successors. Only the newest entry has it, and only until
 // the workflow starts anything else.
@@ -14,7 +14,6 @@ type RejectedChildren struct {
 	// starts the successors.
 	FailedIn int `json:"failedIn,omitzero"`
 	// Resolved is set if an operator has done the work of a child or its descendant, in a step that had no other effect.
-	// It requires database format 7.
 	Resolved bool `json:"resolved,omitzero"`
 }
 

@@ -12,7 +12,7 @@ type Timer struct {
 	Kind    Kind      `json:"kind"`             // KindSleep or KindSignal
 	Until   time.Time `json:"until"`            // when the sleep ends or the wait times out
 	Expects Example   `json:"expects,omitzero"` // an example of the signal's value, if Any is empty
-	Any     []Awaited `json:"any,omitzero"`     // the signals of WaitForAny; requires format version 4
+	Any     []Awaited `json:"any,omitzero"`     // the signals of WaitForAny
 }
 
 // Awaited is a signal that ends a wait.

@@ -60,7 +60,7 @@ type Workflow struct {
 	Overtook bool `json:"overtook,omitzero"`
 
 	// Message refers to a stored copy of the task's message. It is set if the sender of a signal has to wake the
-	// workflow by sending that copy. It requires database format 4.
+	// workflow by sending that copy.
 	Message StoredMessage `json:"message,omitzero"`
 
 	// Changes is the number of the last change that this journal contains. claim.Lease.Stage numbers the changes as it
@@ -97,7 +97,7 @@ type Entry struct {
 	// one of those tasks may consume each signal.
 	ConsumedBy string `json:"consumedBy,omitzero"`
 
-	// Children is set for a step of RunChildren. It requires database format 5.
+	// Children is set for a step of RunChildren.
 	Children Children `json:"children,omitzero"`
 	// KeepsPath is set on a step that an operator resolved, if the step's value cannot change which steps follow.
 	KeepsPath bool `json:"keepsPath,omitzero"`

@@ -35,7 +35,7 @@ type Item struct {
 	Skipped int        `json:"skipped,omitzero"` // how many times will never run
 	Skips   []Skip     `json:"skips,omitempty"`  // the newest of those, oldest first; up to MaxSkips
 
-	// The fields below serve T7. A 0.7.0 worker erases them when it writes the item.
+	// The fields below serve T7. They are missing in an item that release 0.7.0 wrote last.
 
 	Since time.Time `json:"since,omitzero"` // the schedule was first registered no later than this
 	// TookOver has, for each type that was scheduled in this one's place, when a worker with this one was back.

@@ -108,7 +108,7 @@ func (r *Runner) alike(deployments []Deployment) (types []string) {
 }
 
 // firstRegistered returns the earliest time at which a worker is known to have scheduled a type. Neither source is
-// complete: registrations expire, and a 0.7.0 worker erases Item.Since.
+// complete: registrations expire, and an item of release 0.7.0 has no Since.
 func firstRegistered(taskType string, item Item, deployments []Deployment) time.Time {
 	first := item.Since
 	for _, d := range deployments {

@@ -21,7 +21,7 @@ type Pause struct {
 	Reason string    `json:"reason"`
 	At     time.Time `json:"at"`
 
-	Since     time.Time `json:"since,omitzero"`     // the start of this pause, by the clock of Cosmos DB; a 0.4.0 process erases it
+	Since     time.Time `json:"since,omitzero"`     // the start of this pause, by the clock of Cosmos DB; zero in a pause of release 0.4.0 or earlier
 	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB
 }
 
@@ -83,8 +83,7 @@ type Report struct {
 	At        time.Time            `json:"at,omitzero"` // when the report was stored, by the clock of Cosmos DB; zero if written by release 0.3.0 or earlier
 
 	Tenants int `json:"tenants,omitzero"` // in state Deferring: how many tenants are held back after a 401 or 429
-	// Only lists TenantTags, separated by spaces, if the worker delays only the tasks of those tenants. An earlier release
-	// ignores or erases it, and the report then applies to the whole type.
+	// Only lists TenantTags, separated by spaces, if the worker delays only the tasks of those tenants.
 	Only string `json:"onlyTenants,omitzero"`
 
 	Adopted bool `json:"-"` // set by States.Breakers if another worker opened the breaker, and this worker's own calls have not failed

@@ -58,7 +58,6 @@ func CheckSignalFields(e *Expected, name string, value []byte) error {
 }
 
 // CheckValueHeader asks the API to reject a signal with an unexpected value, instead of accepting it with a warning.
-// It is a header because earlier releases ignore an unknown header, but not an unknown parameter.
 const CheckValueHeader = "Check-Value"
 
 // The values of CheckValueHeader.

@@ -26,8 +26,6 @@ type Worker struct {
 	LastSeen  time.Time `json:"lastSeen"`
 	Source    string    `json:"source"` // QUEUE or TOPIC/subscriptions/NAME, in lower case
 
-	// A worker of release 0.3.0 reports no Revision, LibraryVersion or MaxFormatVersion. When it starts, it also
-	// erases them from the other workers' registrations, for up to a minute.
 	Revision         string `json:"revision,omitzero"`         // the program's VCS revision, if its build recorded one
 	LibraryVersion   string `json:"libraryVersion,omitzero"`   // the version of oneeffect
 	MaxFormatVersion int    `json:"maxFormatVersion,omitzero"` // the highest database format version that the worker supports
@@ -58,7 +56,7 @@ type Worker struct {
 	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics in the worker's -send-to flag
 
 	Schedules map[string]message.Schedule `json:"schedules,omitempty"` // by type: the schedule that the worker has
-	Exclusive []string                    `json:"exclusive,omitempty"` // the types that have an exclusive key; absent for a 0.7.0 worker
+	Exclusive []string                    `json:"exclusive,omitempty"` // the types that have an exclusive key
 }
 
 // WorkerProjection is one of a worker's projections.

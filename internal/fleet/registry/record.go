@@ -30,7 +30,7 @@ type Record struct {
 type StoredSetup struct {
 	Setup
 	Last  Worker    `json:"last"`
-	Since time.Time `json:"since,omitzero"` // when the first worker with this Setup started; a 0.3.0 worker erases it
+	Since time.Time `json:"since,omitzero"` // when the first worker with this Setup started
 
 	// Resumed is set when a worker starts on this Setup's queue or subscription and finds no live worker there. The
 	// stopped workers' time to restart (Grace) counts from then. Resumed is cleared when a worker with this Setup next

@@ -55,7 +55,7 @@ type Setup struct {
 
 	Format    string `json:"format"`
 	Consumer  string `json:"consumer,omitzero"`  // empty for FormatTask
-	Namespace string `json:"namespace,omitzero"` // a standalone worker's Service Bus host; a 0.3.0 worker erases the field
+	Namespace string `json:"namespace,omitzero"` // a standalone worker's Service Bus host
 	Key       string `json:"key,omitzero"`
 	KeyFunc   bool   `json:"keyFunc,omitzero"` // Go code derives the key, so tools cannot compute it
 	Type      string `json:"type,omitzero"`
@@ -69,7 +69,7 @@ type Setup struct {
 	// KeyWindows has each type's shortest key window in seconds, or 0 if no step has a key. It omits a workflow that
 	// chooses its steps as it runs.
 	KeyWindows map[string]float64 `json:"keyWindowSeconds,omitempty"`
-	// Exclusive has the types whose handlers have an exclusive key, sorted. A 0.7.0 worker erases the field.
+	// Exclusive has the types whose handlers have an exclusive key, sorted. A registration of release 0.7.0 lacks it.
 	Exclusive []string `json:"exclusive,omitempty"`
 	// Schedules has the schedules that the worker runs, by type.
 	Schedules map[string]message.Schedule `json:"schedules,omitempty"`
@@ -104,8 +104,7 @@ type Worker struct {
 	Stopped   bool      `json:"stopped,omitzero"` // the worker has stopped receiving, and may be draining; not set by a crash
 	Stalled   string    `json:"stalled,omitzero"` // if the worker is finishing no work, the reason
 
-	// A worker of release 0.3.0 does not write the fields below. When it starts, it also erases them from the
-	// other workers' entries, until those workers write again.
+	// A registration of release 0.3.0 lacks the fields below.
 	Build
 	StoreSeconds float64 `json:"storeTimeoutSeconds,omitzero"` // the worker's -store-timeout
 	Exited       bool    `json:"exited,omitzero"`              // the worker has finished its graceful shutdown

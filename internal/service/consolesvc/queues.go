@@ -99,7 +99,7 @@ func (q *Queues) source(ctx context.Context, fleet registry.Fleet, g Given) dash
 
 // Find returns the claims and receipts that the source's workers have stored under a key.
 func (q *Queues) Find(ctx context.Context, source dashboard.Source, key string) ([]operator.Found, error) {
-	// Always search under the source's own consumer name, because workers of earlier releases do not register.
+	// Always search under the source's own consumer name, because its workers may have no registration.
 	setups := []registry.Setup{{Consumer: source.ConsumerName()}}
 	for _, r := range source.Fleet.Of(source.Name) {
 		setups = append(setups, r.Setup)

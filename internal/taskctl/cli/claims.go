@@ -129,7 +129,7 @@ func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *operato
 }
 
 // setupsOf returns the configurations that the consumer's workers have registered. It adds a default configuration
-// for workers of earlier releases, which do not register.
+// for the claims of workers that have no registration.
 func setupsOf(fleet registry.Fleet, consumer string) []registry.Setup {
 	return append(slices.DeleteFunc(fleet.Everywhere().Setups(), func(s registry.Setup) bool { return s.Consumer != consumer }), registry.Setup{Consumer: consumer})
 }

@@ -201,8 +201,7 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	a, request := l.app, client.BulkRequest{Filter: client.Filter(l.filter), Reason: l.reason, DryRun: l.dryRun, From: l.from.Sequence}
 	for _, id := range ids {
 		if request.Filter.Sequences = append(request.Filter.Sequences, id.Sequence); id.Check != "" {
-			// id.Check is the optional suffix of an ID such as "17-4f2a". Send Filter.IDs only if an ID has that
-			// suffix. An orchestrator of an earlier release accepts only sequence numbers, and never issues such IDs.
+			// Only an ID with a suffix, such as "17-4f2a", says more than its sequence number.
 			request.Filter.IDs = l.sequences
 		}
 	}

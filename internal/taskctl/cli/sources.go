@@ -67,7 +67,7 @@ func (a *app) standaloneWorkers(ctx context.Context, flags sourceFlags) (all []s
 }
 
 // onlyExistingQueues reports whether all workers read existing queues. That is possible even if the database has the
-// orchestrator's containers. The registrations alone cannot prove it, because workers of earlier releases do not
+// orchestrator's containers. The registrations alone cannot prove it, because a worker may be unable to
 // register. So it also checks that the task queue does not exist.
 func (a *app) onlyExistingQueues(ctx context.Context, fleet registry.Fleet) bool {
 	setups := fleet.Setups()
@@ -102,7 +102,7 @@ func (w sourceWorkers) liveness(ifNone string) finding {
 	case w.FleetErr != nil:
 		return finding{Check: w.Entity(), State: stateUnknown, Detail: "not checked: the worker's registration: " + plain(w.FleetErr.Error())}
 	case len(w.setups) == 0:
-		return finding{w.Entity(), ifNone, "no worker is registered; one of an earlier release does not register", remedy + "; check --cosmos-database"}
+		return finding{w.Entity(), ifNone, "no worker is registered", remedy + "; check --cosmos-database"}
 	case !w.setups[0].Live(w.Fleet.Now):
 		return finding{w.Entity(), ifNone, "no worker is live; the last was seen at " + formatTime(w.setups[0].Workers[0].LastSeen), remedy}
 	}

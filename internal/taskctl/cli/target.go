@@ -319,7 +319,7 @@ func (t *target) explain(err error) error {
 	case unread:
 		return command.Usage(err, "omit --retry-queue, or pass a queue that is read: taskctl workers shows them")
 	case errors.Is(err, operator.ErrNoTarget):
-		return command.Usage(err, operator.UseRetryQueue+", then repeat this command; pass --retry-queue only for a worker of an earlier release that already reads that queue")
+		return command.Usage(err, operator.UseRetryQueue+", then repeat this command; pass --retry-queue only for an unregistered worker that already reads that queue")
 	case errors.Is(err, operator.ErrBulkAssertion):
 		return command.Usage(fmt.Errorf("--assert-not-applied with --all or filters: %w", err), "check each message in the downstream, and pass its ID as --sequence: see "+t.listCommand())
 	case errors.Is(err, operator.ErrBulkRepair):

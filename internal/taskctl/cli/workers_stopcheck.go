@@ -57,7 +57,7 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	if len(active) > 0 {
 		return active, nil
 	}
-	// Workers of earlier releases do not register. If such a worker may exist, wait until its last write can no longer
+	// A worker may be unable to register. If such a worker may exist, wait until its last write can no longer
 	// be applied. A lease that remains after all registered workers have stopped proves that there is such a worker.
 	// There may also be one if the database has an earlier format version, or has no registrations.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format || len(fleet.Registrations) == 0) {
