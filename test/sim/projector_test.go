@@ -137,6 +137,7 @@ func TestProjector_UnknownSKUWaitsForOpeningCount(t *testing.T) {
 func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
+		time.Sleep(time.Second) // a projector that starts during the outage receives nothing
 		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "projector-1"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.Arm(control.Rule{Name: "late", Match: control.Match{Service: "servicebus", Operation: "deliver", Key: "opening"}, Do: "hold", Nth: 4})
 		w.publish("early", reserve(10, 3))
