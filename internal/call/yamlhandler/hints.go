@@ -19,7 +19,7 @@ var curlyQuoted = regexp.MustCompile(`(^|: +)[‘’“”„]`)
 const backslashFix = "a backslash in double quotes starts an escape: use single quotes, or double each backslash"
 
 // syntaxRules follows every error of the YAML parser, whose own text names a place but no fix.
-const syntaxRules = "save the file as UTF-8, indent with spaces, and put single quotes around a cron expression, a path or a value with ${NAME}"
+const syntaxRules = "save the file as UTF-8, replace tabs and non-breaking spaces with spaces, and put single quotes around a cron expression, a path or a value with ${NAME}"
 
 // followsFromUnset reports whether e is an invalid-URL error on a line with an unset variable. Such an error would
 // mislead: the variable is reported separately, and the URL may well be correct.
