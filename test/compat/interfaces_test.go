@@ -17,7 +17,7 @@ import (
 // These lists have what was removed or changed on purpose since the last release. The changelog has a step for each. An
 // entry also covers what belongs to it, such as a command's flags or a type's fields.
 var (
-	removedFlags  = []string{}
+	removedFlags  = []string{"orchestrator -evidence", "local up -evidence"}
 	removedRoutes = []string{}
 	removedGoAPI  = []string{}
 )
