@@ -17,9 +17,18 @@ import (
 // These lists have what was removed or changed on purpose since the last release. The changelog has a step for each. An
 // entry also covers what belongs to it, such as a command's flags or a type's fields.
 var (
-	removedFlags  = []string{"orchestrator -evidence", "local up -evidence"}
-	removedRoutes = []string{}
-	removedGoAPI  = []string{}
+	removedFlags = []string{
+		"orchestrator -evidence", "local up -evidence",
+		"taskctl drill", "taskctl evidence", "taskctl preflight --dir", "taskctl upgrade --force", "taskctl upgrade --to",
+	}
+	removedRoutes = []string{"Worker.upgradeRequired"}
+	removedGoAPI  = []string{
+		"client.CancelOptions.Reason", "client.Client.CancelWith", "client.Client.ForceResolve", "client.Client.ResolveWith",
+		"client.Client.SignalChecked", "client.PageOptions", "client.ResolveOptions.Reason", "client.ResolveOptions.ResultRef",
+		"client.Worker.UpgradeRequired",
+		// These have another type.
+		"client.Client.Cancel", "client.Client.ListPage", "client.Client.Resolve", "client.Notification.Data", "client.ReplayOptions.Payload",
+	}
 )
 
 // wantKept checks that the current version has every name of the last release, except those that were removed on
@@ -56,7 +65,11 @@ func matches(pattern, text string) (all []string) {
 
 func TestFlags_AreKept(t *testing.T) {
 	begin(t, last)
-	wantKept(t, commandsAndFlags(t, last), commandsAndFlags(t, current), removedFlags)
+	before := commandsAndFlags(t, last)
+	if sample := "taskctl dead-letters replay --all"; !slices.Contains(before, sample) {
+		t.Fatalf("the release's help was misread: %s is not among %q", sample, before)
+	}
+	wantKept(t, before, commandsAndFlags(t, current), removedFlags)
 }
 
 // commandsAndFlags lists each command that a version's help shows, alone and followed by each of its flags.
@@ -69,11 +82,11 @@ func commandsAndFlags(t *testing.T, v version) (all []string) {
 	for i := 0; i < len(commands); i++ {
 		command, words := commands[i], strings.Fields(commands[i]+" -h")
 		help := v.run(t, v.bin(words[0]), words[1:]...)
-		_, list, _ := strings.Cut(help, "Commands:\n")
-		for _, name := range matches(`(?m)^  ([a-z-]+) +[A-Z]`, list) {
-			commands = append(commands, command+" "+name)
-		}
 		if words[0] == "taskctl" {
+			_, usage, _ := strings.Cut(help, "Usage:\n")
+			for _, name := range matches(`(?m)^  ([a-z-]+) +[A-Z][a-z]`, usage) {
+				commands = append(commands, command+" "+name)
+			}
 			help += connection // every command accepts these flags
 		}
 		for _, name := range matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, help) {
@@ -134,7 +147,7 @@ func goAPI(t *testing.T, v version) (all []string) {
 
 // describe lists an object and its exported fields and methods, with their types.
 func describe(object types.Object) []string {
-	name := object.Pkg().Path() + "." + object.Name()
+	name := strings.TrimPrefix(object.Pkg().Path(), "oneeffect/") + "." + object.Name()
 	all := []string{name + " " + shape(object.Type())}
 	if _, ok := object.(*types.TypeName); !ok {
 		return all
