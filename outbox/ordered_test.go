@@ -55,8 +55,6 @@ func (w *world) expectSession(session string, want ...string) {
 	}
 }
 
-func (w *world) unsent() int { return len(w.query("IS_DEFINED(c.oneeffectOutbox.messageId)")) }
-
 // A message is sent only after Service Bus has acknowledged the earlier ones of its session (outgoing/Q1).
 func TestCommit_SendsASessionInOrder(t *testing.T) {
 	run(t, func(w *world) {

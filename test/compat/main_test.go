@@ -61,8 +61,6 @@ func since(oldest version) (all []version) {
 	return all
 }
 
-func (v version) before(other version) bool { return !slices.Contains(since(other), v) }
-
 // format returns the format version of a database that the release has created.
 func (v version) format() int { return releases[slices.Index(since(first), v)].format }
 
