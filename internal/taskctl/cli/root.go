@@ -40,6 +40,8 @@ func RunWith(ctx context.Context, args []string, env process.Environment, deps p
 	c, err := root.ExecuteContextC(ctx)
 	if _, ok := errors.AsType[*command.Error](err); err != nil && !ok && c.HasParent() { // cobra rejected the arguments or flags
 		err = command.Usage(err, "use "+c.UseLine()+"; see "+c.CommandPath()+" --help for details")
+	} else if err != nil && !ok && len(args) > 0 && movedCommands[args[0]] != "" {
+		err = command.Usage(err, movedCommands[args[0]])
 	}
 	return a.Exit(err)
 }
