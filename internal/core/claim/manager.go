@@ -165,7 +165,7 @@ func (m *Manager) updateRecord(ctx context.Context, record Record, decide decisi
 		if _, last = m.write(ctx, record, current, &next); last == nil {
 			_ = m.Retire(ctx, &next) // best effort: the action itself has succeeded
 		}
-		if last == nil || errors.Is(last, message.ErrRefused) {
+		if last == nil || errors.Is(last, message.ErrRefused) || errors.Is(last, message.ErrUpgradeRequired) {
 			return next, last
 		}
 	}
