@@ -24,7 +24,7 @@ var (
 var builtinFlags = []string{"h", "help", "short"}
 
 // removedFlags may appear only in the changelog, which says what replaces them.
-var removedFlags = []string{"to"}
+var removedFlags = []string{"to", "evidence"}
 
 func TestFlags_InPagesExist(t *testing.T) {
 	defined := definedFlags(t)
