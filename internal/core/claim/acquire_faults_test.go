@@ -223,8 +223,9 @@ func TestAcquire_RetriesTransientErrors(t *testing.T) {
 					withEnv(t, func(t *testing.T, w *env) {
 						req := w.prepared(g.old)
 						req.ReadFirst = true
+						d := w.manager("worker-1")
 						rule := w.arm(control.Rule{Match: control.Match{Operation: operation, Client: "worker-1"}, Do: "answer", Status: status})
-						taking := w.acquiring(t.Context(), w.manager("worker-1"), req)
+						taking := w.acquiring(t.Context(), d, req)
 						w.reached(rule)
 						time.Sleep(700 * time.Millisecond)
 						w.disarm(rule)
@@ -247,8 +248,8 @@ func TestAcquire_GivesUpDuringOutage(t *testing.T) {
 				withEnv(t, func(t *testing.T, w *env) {
 					req := w.prepared(g.old)
 					fault.Match = control.Match{Client: "worker-1"}
-					rule := w.arm(fault)
 					d := w.manager("worker-1")
+					rule := w.arm(fault)
 					begun := time.Now()
 					lease, v, err := d.Acquire(t.Context(), req)
 					if lease != nil || v.Kind != 0 || !errors.Is(err, message.ErrTransient) && !errors.Is(err, message.ErrUnknown) {
@@ -299,8 +300,9 @@ func TestAcquire_DoesNotRetryRejection(t *testing.T) {
 				withEnv(t, func(t *testing.T, w *env) {
 					req := w.prepared(g.old)
 					req.ReadFirst = true
+					d := w.manager("worker-1")
 					w.arm(control.Rule{Match: control.Match{Operation: operation, Client: "worker-1"}, Do: "answer", Status: http.StatusForbidden})
-					lease, v, err := w.manager("worker-1").Acquire(t.Context(), req)
+					lease, v, err := d.Acquire(t.Context(), req)
 					if lease != nil || v.Kind != 0 || !errors.Is(err, message.ErrRefused) {
 						t.Errorf("lease %t, %s, %v, want it rejected", lease != nil, v.Kind, err)
 					}
