@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"oneeffect/internal/service/embedded/connect"
 	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/service/process"
 )
 
 // The default listen addresses, which are also taskctl's defaults.
@@ -61,7 +61,7 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	if err := s.emulator(ctx, "-amqp", *amqp, "-cosmos", *cosmos, "-downstream", *downstream, "-control", *control, "-data", *data); err != nil {
 		return err
 	}
-	err = connect.AwaitUpgrade(ctx, stderr, s.cosmosURL(), func(ctx context.Context) error {
+	err = process.AwaitUpgrade(ctx, stderr, s.cosmosURL(), cosmosKey, func(ctx context.Context) error {
 		db, err := s.database(ctx)
 		if err == nil {
 			db.Close()

@@ -91,7 +91,7 @@ func (t Tool) dev(ctx context.Context, args []string) (err error) {
 	if err := d.serveEmulators(listening, demo); err != nil {
 		return err
 	}
-	if err := connect.AwaitUpgrade(running, t.Stderr, d.url("cosmos"), d.setup); err != nil {
+	if err := process.AwaitUpgrade(running, t.Stderr, d.url("cosmos"), cosmos.EmulatorKey, d.setup); err != nil {
 		return err
 	}
 	for _, start := range []func(context.Context) error{d.startWorker, d.startOrchestrator, d.startProjector} {

@@ -3,6 +3,8 @@ package process
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -27,4 +29,18 @@ func AwaitFormat(ctx context.Context, log *slog.Logger, check func(context.Conte
 		_ = message.Pause(ctx, formatRetry) // the loop checks ctx
 	}
 	return nil
+}
+
+// AwaitUpgrade repeats setup while a Cosmos DB emulator has a database of another format, and prints the command that
+// raises it. A program that runs the emulator must not exit instead, because that command needs the emulator. Its key is public.
+func AwaitUpgrade(ctx context.Context, out io.Writer, endpoint, key string, setup func(context.Context) error) error {
+	err := setup(ctx)
+	if errors.Is(err, message.ErrUpgradeRequired) {
+		fmt.Fprintf(out, "%v\nThe emulators keep running, and the services start once the format is %d. To raise it:\n  COSMOS_KEY='%s' taskctl upgrade --cosmos-endpoint %s\n",
+			err, message.Format, key, endpoint)
+	}
+	for errors.Is(err, message.ErrUpgradeRequired) && message.Pause(ctx, time.Second) == nil {
+		err = setup(ctx)
+	}
+	return err
 }
