@@ -98,18 +98,18 @@ func (d *Database) RejectFormat(version int) error {
 // that has items but no version is from release 0.1.0, and so has version 1.
 func (d *Database) Format(ctx context.Context) (int, error) {
 	version, err := d.readFormat(ctx, readingInto)
-	if err != nil || version >= message.Format {
+	if err == nil && version == 0 { // only then, because the projector's role allows no query
+		var items []struct{}
+		err = d.onItems(ctx, &operation{name: "check for existing claims"}, containerClaims, querying("SELECT c.id FROM c", &azcosmos.QueryOptions{PageSizeHint: 1}, 1, &items))
+		version = min(len(items), 1)
+	}
+	if err != nil || version == 0 || version >= message.Format {
 		return version, err
 	}
-	var items []struct{}
-	err = d.onItems(ctx, &operation{name: "check for existing claims"}, containerClaims, querying("SELECT c.id FROM c", &azcosmos.QueryOptions{PageSizeHint: 1}, 1, &items))
-	if err != nil || len(items) == 0 {
-		return version, err
-	}
-	// The version may have been written since the first read, or that replica may lag. An identity that may only read
+	// A version may have been written since the first read, or that replica may lag. An identity that may only read
 	// cannot ask the primary.
 	current, err := d.readFormat(ctx, readingPrimary)
-	return max(version, current, 1), ignore(errNoRole, err)
+	return max(version, current), ignore(errNoRole, err)
 }
 
 // Upgrade raises a lower format version to message.Format.

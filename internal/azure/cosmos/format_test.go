@@ -183,6 +183,22 @@ func TestFormat_ProjectionNeedsNoClaimsContainer(t *testing.T) {
 	}
 }
 
+// The templates' projector may read an item of the claims container, but run no query and no batch there.
+func TestFormat_OtherVersionRejectsAProjectorWithItsRole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := worldOfFormat(t, 6)
+		w.wire.intercept(func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodPost && strings.Contains(r.URL.Path, "/claims/docs") {
+				return respondWith(http.StatusForbidden, "5301", "")(r)
+			}
+			return nil, nil
+		})
+		if err := writeReceipt(t.Context(), w.db, "k"); !errors.Is(err, message.ErrUpgradeRequired) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // deny removes the role on the items of a container.
 func (w *world) deny(o *cosmos.Options, container string) {
 	o.Transport = &wire{next: w.wire, fail: func(r *http.Request) (*http.Response, error) {
