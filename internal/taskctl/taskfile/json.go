@@ -165,7 +165,7 @@ func (o Options) submission(text []byte) (s client.Submission, isPayload bool, e
 	}
 	if it.RunAt != "" {
 		if s.RunAt, err = message.ParseTime(it.RunAt); err != nil {
-			return s, false, fmt.Errorf("runAt is %w", err)
+			return s, false, fmt.Errorf("runAt is %w; keep the instant, or a line that was submitted before runs again", err)
 		}
 	}
 	return s, false, nil

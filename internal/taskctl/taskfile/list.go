@@ -111,7 +111,7 @@ func (o Options) rejectSplit() error {
 	if !o.Split {
 		return nil
 	}
-	return errors.New(`--split requires a file that is only {"value":[…]}, and whose object has no --key-column and no line in --accept-lines: omit --split, or correct those flags`)
+	return errors.New(`--split requires a file that is only {"value":[{…},…]}, and whose object has no --key-column and no line in --accept-lines: omit --split, or correct those flags`)
 }
 
 // submittedWhole is the case in which a list must not be split. An object and its elements have different keys.
