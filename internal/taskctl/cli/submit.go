@@ -72,6 +72,9 @@ the whole file until --skip-lines or --accept-lines names it. A file that is onl
 			if c.Flags().Changed("max-message") && (!file.dryRun || file.maxMessage < 1) {
 				return command.Usage(errors.New("--max-message requires --dry-run and a positive number"), "omit it: the orchestrator applies its own limit to a real run")
 			}
+			if file.KeysAsWritten && file.KeyColumn == "" {
+				return command.Usage(errors.New("--keys-as-written requires --file and --key-column"), "name the column of keys, or omit the flag")
+			}
 			if file.path != "" {
 				if len(args) > 0 {
 					return command.Usage(errors.New("--file takes no TYPE or PAYLOAD"), `pass --type TYPE, or write {"type":…,"payload":…} on each line`)
@@ -122,6 +125,7 @@ the whole file until --skip-lines or --accept-lines names it. A file that is onl
 	c.Flags().StringVar(&file.path, "file", "", "file of tasks as JSON Lines, a JSON array or CSV, or - for standard input")
 	c.Flags().StringVar(&file.Type, "type", "", "task type of the rows of --file, each of which is then a payload")
 	c.Flags().StringVar(&file.KeyColumn, "key-column", "", "column or payload field of --file that has each row's idempotency key")
+	c.Flags().BoolVar(&file.KeysAsWritten, "keys-as-written", false, "accept values of --key-column that look reformatted by a spreadsheet, such as 1042.0")
 	c.Flags().BoolVar(&file.Split, "split", false, `submit each element of a --file of the form {"value":[…]} as a task`)
 	c.Flags().BoolVar(&file.printIDs, "print-ids", false, "print the line number, key and execution id of each accepted row of --file")
 	c.Flags().BoolVar(&file.dryRun, "dry-run", false, "show the columns, the count and the first and last tasks of --file, and submit nothing")

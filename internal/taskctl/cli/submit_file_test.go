@@ -54,6 +54,10 @@ func TestSubmit_FilesAndOperations(t *testing.T) {
 		expect(command.ExitUsage, "--type", "submit", "--file", table)
 		expect(command.ExitOK, "2\tA-1 | 4\tA-2 | line 5 & identical | 2 created & 1 existing & 0 rejected & 1 identical", "submit", "--file", table, "--type=row", "--key-column=id", "--print-ids")
 		expect(command.ExitOK, `"key": "v2/A-1" | "created": 2`, "submit", "--file", table, "--type=row", "--key-column=id", "--idempotency-key=v2", "--print-ids", "-o=json")
+		resaved := []string{"submit", "--file", write("id;n\nA-1;5\n1001.0;6\n"), "--type=row"}
+		expect(command.ExitUsage, "line 3 & 1001.0 & --keys-as-written", append(resaved, "--key-column=id", "--idempotency-key=v3")...)
+		expect(command.ExitUsage, "--keys-as-written & --key-column", append(resaved, "--keys-as-written")...)
+		expect(command.ExitOK, "v3/1001.0 | 2 created", append(resaved, "--key-column=id", "--idempotency-key=v3", "--keys-as-written", "--print-ids")...)
 		bare := write(`{"n":1}` + "\n" + `{"n":2}` + "\n" + `{"n":3}`)
 		expect(command.ExitFailed, "line 1 & --type | 2 & line 1 & 2-3", "submit", "--file", bare)
 		expect(command.ExitOK, "1 created & 2 existing", "submit", "--file", bare, "--type=job")

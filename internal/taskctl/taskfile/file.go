@@ -38,6 +38,8 @@ type Options struct {
 	Accept    Lines    // --accept-lines: submit these even if they look like a total or header
 	Split     bool     // --split: the file is {"value":[…]}, and each element is a row
 
+	KeysAsWritten bool // --keys-as-written: accept keys that look reformatted
+
 	keysOnly bool // each row is a payload of which only the key is read, so rows cannot conflict
 }
 
@@ -165,17 +167,21 @@ func (o Options) openLines(text *bufio.Reader) *File {
 }
 
 // checkWhole reads all rows, and returns the first error that makes the whole file invalid, such as two rows that
-// conflict. It ignores errors that affect only one row.
+// conflict, or a reformatted key, which puts its whole column in doubt. It ignores errors that affect only one row.
 func (f *File) checkWhole() error {
-	var conflict error
+	var invalid error
 	seen := newConflicts(0)
 	err := f.rows(func(r Row) bool {
-		if err := seen.check(r); err != nil {
-			conflict = fmt.Errorf("line %d: %w", r.Line, err)
+		err := seen.check(r)
+		if errors.Is(r.Err, errReformatted) {
+			err = r.Err
 		}
-		return conflict == nil
+		if err != nil {
+			invalid = fmt.Errorf("line %d: %w", r.Line, err)
+		}
+		return invalid == nil
 	})
-	return cmp.Or(err, conflict)
+	return cmp.Or(err, invalid)
 }
 
 // isJSONDocument reports whether text starts with an array, or with an object of several lines.

@@ -204,12 +204,31 @@ func TestRows_RejectsABadRowAlone(t *testing.T) {
 		{`{"@odata.context":"c","value":[{"id":1}]}`, Options{Type: "t"}, "2: & page & --accept-lines 2"},
 		{`{"id":" "}`, keyed, `2: & "id" & empty`},
 		{`{"ID":1}`, keyed, `2: & "id" & payload`},
-		{`{"id":"1.23457E+18"}`, keyed, "rounded"},
+		{`{"id":"1.23457E+18"}`, keyed, "2: & 1.23457E+18 & --keys-as-written"},
+		{`{"id":"1001.0"}`, keyed, "2: & 1001.0 & --keys-as-written"},
 	} {
 		const good = `{"type":"t","payload":{"id":1}}`
 		got, err := rows(good+"\n"+c.line+"\n"+good, c.o)
 		if err != nil || len(got) != 3 || !prose.Names(got[1], c.want) || got[0] != got[2] || strings.Contains(got[1], "Go ") {
 			t.Errorf("%.80s: got %.200q, %v; want %q between two tasks", c.line, got, err, c.want)
+		}
+	}
+}
+
+func TestOpen_RejectsAFileWithAReformattedKey(t *testing.T) {
+	for _, key := range []string{"1001.0", "1001,00", "1,001", "1.001", "1\u00a0001", "1'001", "'1001", `="1001"`, "1.23457E+15", "1.23457e+15"} {
+		for _, text := range []string{
+			"id;name\n999;Ada\n\"" + strings.ReplaceAll(key, `"`, `""`) + "\";Bob\n",
+			"[\n{\"id\":999},\n{\"id\":\"" + strings.ReplaceAll(key, `"`, `\"`) + "\"}]",
+		} {
+			o := Options{Type: "t", KeyColumn: "id"}
+			if _, err := Open(t.Context(), strings.NewReader(text), o); err == nil || !prose.Names(err.Error(), "line 3 & --keys-as-written") {
+				t.Errorf("%q: got %v, want an error that names line 3 and the flag", text, err)
+			}
+			o.KeysAsWritten = true
+			if got, err := rows(text, o); err != nil || len(got) != 2 || !strings.Contains(got[1], "t "+key+" ") {
+				t.Errorf("%q as written: got %q, %v", text, got, err)
+			}
 		}
 	}
 }

@@ -134,9 +134,6 @@ func (o Options) readKeyLines(text []byte, add func(keyLine) error) error {
 	return nil
 }
 
-// formattedKey matches what a spreadsheet or a script makes of a key: 1042.0, 1,042, ="1042" or '1042.
-var formattedKey = regexp.MustCompile(`^\d+[.,]0+$|^\d{1,3}([,.'’\p{Zs}]\d{3})+([.,]0+)?$|^="|^'`)
-
 // commentOrError matches a comment, or a spreadsheet's error such as #REF!.
 var commentOrError = regexp.MustCompile(`^# |^#[A-Z/0]+[!?]$|^#+$`)
 
@@ -147,7 +144,7 @@ func (o Options) doubtKey(k keyLine) error {
 	case strings.TrimSpace(k.key) == "":
 		return fmt.Errorf("line %d: the key is empty: fill it in", k.line)
 	case o.Accept.has(k.line):
-	case formattedKey.MatchString(k.key), roundedNumber.MatchString(strings.ToUpper(k.key)):
+	case looksReformatted(k.key):
 		return fmt.Errorf("line %d: the key %.64q looks reformatted: export the keys as plain text, or pass --accept-lines 1- if the messages spell them so", k.line, k.key)
 	case isTotal, isDecoration([]string{k.key}), missing.MatchString(k.key), commentOrError.MatchString(k.key):
 		return notAKey(k)
