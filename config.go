@@ -108,10 +108,10 @@ type Config struct {
 	// default is the message id that Format defines. FormatJSON and FormatRaw define none, so their handlers require
 	// Key or KeyFunc.
 	Key string
-	// StrictKey (-strict-key) dead-letters a message if Key builds a null or missing value into its key, as in
-	// `"\(.body.account)-\(.body.topUpId)"`. By default the worker logs a warning and uses the key, so two top-ups
-	// without an id are duplicates, and the second is dropped. It does not check the result of KeyFunc.
-	StrictKey bool
+	// AllowNullKeyParts (-strict-key=false) accepts a message although Key builds a null or missing value into its key,
+	// as in `"\(.body.account)-\(.body.topUpId)"`. Two top-ups without an id are then duplicates, and the second is
+	// dropped. By default the worker dead-letters such a message. It never checks the result of KeyFunc for that.
+	AllowNullKeyParts bool
 	// KeyFunc computes the deduplication key in Go. It must be deterministic. An error or an empty key dead-letters
 	// the message. By default the worker uses Key; setting both is an error.
 	KeyFunc func(Message) (string, error)
@@ -196,7 +196,7 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 		bind(&c.TypeFrom, &s.TypeFrom),
 		bind(&c.Consumer, &s.Consumer),
 		bind(&c.Key, &s.Key),
-		bind(&c.StrictKey, &s.StrictKey),
+		bind(&c.AllowNullKeyParts, &s.AllowNullKeyParts),
 		bind(&c.ID, &s.ID),
 		bind(&c.Concurrency, &s.Slots),
 		bind(&c.MaxAttempts, &s.MaxAttempts),

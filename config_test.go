@@ -70,7 +70,7 @@ func TestConfigFromFlags_SharesTheProgramsFlagSet(t *testing.T) {
 func TestConfigFromFlags_LeavesANewerFlagToTheProgram(t *testing.T) {
 	for name, field := range map[string]func(Config) bool{
 		"finish-only": func(c Config) bool { return c.FinishOnly },
-		"strict-key":  func(c Config) bool { return c.StrictKey },
+		"strict-key":  func(c Config) bool { return !c.AllowNullKeyParts },
 	} {
 		for _, variable := range []bool{false, true} {
 			t.Setenv("ONEEFFECT_WORKER_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), fmt.Sprint(variable))
@@ -80,6 +80,14 @@ func TestConfigFromFlags_LeavesANewerFlagToTheProgram(t *testing.T) {
 			if err != nil || *own != "mine" || field(c) != variable {
 				t.Errorf("-%s with the variable %v: the program got %q and the worker %v, %v", name, variable, *own, field(c), err)
 			}
+		}
+	}
+}
+
+func TestConfigFromArgs_KeysAreStrictUnlessTheFlagIsFalse(t *testing.T) {
+	for args, allowed := range map[string]bool{"": false, "-strict-key": false, "-strict-key=false": true} {
+		if c, err := ConfigFromArgs(strings.Fields(args)); err != nil || c.AllowNullKeyParts != allowed || c.service().AllowNullKeyParts != allowed {
+			t.Errorf("%q: AllowNullKeyParts is %v, %v", args, c.AllowNullKeyParts, err)
 		}
 	}
 }

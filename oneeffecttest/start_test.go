@@ -84,7 +84,7 @@ func startedScenario(config oneeffect.Config, idempotency oneeffect.Idempotency,
 
 func TestCrashTest_StartsItsTaskOnAnExistingQueue(t *testing.T) {
 	t.Parallel()
-	config := oneeffect.Config{Format: oneeffect.FormatJSON, Key: ".body.absent", TypeFrom: ".body.type", StrictKey: true}
+	config := oneeffect.Config{Format: oneeffect.FormatJSON, Key: ".body.absent", TypeFrom: ".body.type"}
 	if report := firstReport(t, startedScenario(config, idempotent, post), ""); report != "" {
 		t.Error(report)
 	}

@@ -10,7 +10,6 @@ import (
 // config has the settings of the deployed worker. If you change them in infra, change them here too.
 var config = oneeffect.Config{
 	Queue: "orders", Format: "json", Key: ".body.orderId", TypeFrom: ".body.type",
-	StrictKey: true,
 }
 
 // sample is the message that the tests send. Replace it with one from your producer.

@@ -109,6 +109,11 @@ func releasedExamples(t *testing.T) string {
 	}
 	for _, file := range last.glob(t, "examples/*/*.go") {
 		replace[current.path(file)] = last.path(file)
+		if before, after, found := strings.Cut(last.read(t, file), "StrictKey: true,"); found { // the upgrade deletes the field
+			upgraded := filepath.Join(t.TempDir(), path.Base(file))
+			must(t, os.WriteFile(upgraded, []byte(before+after), 0o600))
+			replace[current.path(file)] = upgraded
+		}
 	}
 	return overlay(t, replace)
 }

@@ -26,6 +26,7 @@ var (
 		"client.CancelOptions.Reason", "client.Client.CancelWith", "client.Client.ForceResolve", "client.Client.ResolveWith",
 		"client.Client.SignalChecked", "client.PageOptions", "client.ResolveOptions.Reason", "client.ResolveOptions.ResultRef",
 		"client.Worker.UpgradeRequired",
+		"oneeffect.Config.StrictKey",
 		// These have another type.
 		"client.Client.Cancel", "client.Client.ListPage", "client.Client.Resolve", "client.Notification.Data", "client.ReplayOptions.Payload",
 	}

@@ -42,7 +42,9 @@ func TestProject_UpgradeKeepsItsParameters(t *testing.T) {
 		keys := func(project version) []string {
 			return slices.Sorted(slices.Values(matches(`"(\w+)":`, project.read(t, name))))
 		}
-		if got, want := keys(upgraded), keys(fresh); !slices.Equal(got, want) {
+		// The last release's projects set a variable to what is now its default.
+		got := slices.DeleteFunc(keys(upgraded), func(key string) bool { return key == "ONEEFFECT_WORKER_STRICT_KEY" })
+		if want := keys(fresh); !slices.Equal(got, want) {
 			t.Errorf("%s has %q, and that of a new project %q: oneeffect upgrade must add the new parameters", name, got, want)
 		}
 	}

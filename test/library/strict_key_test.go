@@ -13,7 +13,7 @@ import (
 
 // keyOfPayload builds the key "7" from the payload, with a null part unless the payload is "complete".
 func keyOfPayload(strict bool) func(*oneeffect.Config) {
-	return func(c *oneeffect.Config) { c.Key, c.StrictKey = `.messageId + {complete: ""}[.body]`, strict }
+	return func(c *oneeffect.Config) { c.Key, c.AllowNullKeyParts = `.messageId + {complete: ""}[.body]`, !strict }
 }
 
 func TestStrictKey_DeadLettersUntilThePayloadIsRepaired(t *testing.T) {
@@ -55,8 +55,8 @@ func TestStrictKey_FinishesTasksThatStartedWithoutIt(t *testing.T) {
 			strict, _ := r.start(keyOfPayload(true))
 			r.Must(act(r, strict))
 			time.Sleep(5 * time.Minute)
-			if got, warnings := r.status("7"), r.Log.Count("WARN", "[.body]"); got != claim.StatusCompleted || warnings != 1 {
-				r.t.Errorf("%s: the task is %q after %d warnings, want it completed after one", payload, got, warnings)
+			if got, refusals := r.status("7"), r.Log.Count("WARN", "[.body]"); got != claim.StatusCompleted || refusals != 0 {
+				r.t.Errorf("%s: the task is %q after %d refusals, want it completed after none", payload, got, refusals)
 			}
 		})
 	}

@@ -134,6 +134,16 @@ var outcomeMutants = []mutant{
 		"core/worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
 	},
 	{
+		"W17", "another message's claim admits a refused message", "core/claim/firstmessage.go",
+		`c.Origin.MessageID == id ||`, `c.Origin.MessageID != "" ||`,
+		"../test/library.TestRefusal_SparesOnlyTheMessageOfAClaim",
+	},
+	{
+		"W17", "a refused message becomes a scheduled retry in an outage", "core/worker/refusal.go",
+		`s.InPlace = true`, `s.InPlace = false`,
+		"../test/library.TestRefusal_OutlastsAnOutage",
+	},
+	{
 		"W8", "the claim of another type counts as a former one", "queue/former/claim.go",
 		`stored.AwaitsMessage(), stored.HasTypeFrom():`, `stored.AwaitsMessage():`,
 		"../test/sim.TestTypeFrom_TakesNoClaimOfAnotherType",

@@ -26,3 +26,15 @@ func (c *Claim) noteFirstMessage(from *Origin) {
 		c.FirstMessage = &FirstMessage{ID: from.MessageID, RepairedIn: c.RepairedIn()}
 	}
 }
+
+// IsOfMessage reports whether the message with this MessageId has created the claim, or was the first to run under it.
+// c may be nil.
+func (c *Claim) IsOfMessage(id string) bool {
+	if c == nil || c.Origin == nil || id == "" {
+		return false
+	}
+	if c.Erasure != nil {
+		id = ErasedMessageID(id)
+	}
+	return c.Origin.MessageID == id || c.FirstMessage != nil && c.FirstMessage.ID == id
+}

@@ -16,7 +16,7 @@
 //	    its first delivery. On its n-th delivery, it waits as long as the backoffs of n failed
 //	    deliveries take.
 //	P4  A message id or webhook delivery id affects no decision. It is stored in the
-//	    receipt for diagnosis.
+//	    receipt for diagnosis, and for worker/W17.
 //	P5  A webhook is accepted only if its body and timestamp are signed with one of its
 //	    source's secrets, and the timestamp is within five minutes of now. Otherwise the
 //	    response is 401, regardless of other errors, and Cosmos DB is not called. A body

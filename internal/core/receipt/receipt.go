@@ -77,7 +77,7 @@ type Item struct {
 }
 
 // Receipt is the stored result of an event. Delivery and Trace identify the delivery that
-// wrote it. They are for diagnosis and affect no decision.
+// wrote it. They affect no decision on an event.
 type Receipt struct {
 	Key      string         `json:"key"`
 	Digest   string         `json:"digest"`

@@ -50,6 +50,21 @@ func (rec *Recorder) Record(ctx context.Context, e Event, d Delivery) (Decision,
 	return r.run(ctx)
 }
 
+// RecordedFrom reports whether the delivery with this ID has written a receipt for e, under its present key or a former
+// one.
+func (rec *Recorder) RecordedFrom(ctx context.Context, e Event, deliveryID string) (bool, error) {
+	for _, f := range append([]Former{{Event: e}}, e.Formers...) {
+		stored, exists, err := rec.primaryReceipt(ctx, f.Event)
+		if err != nil {
+			return false, fmt.Errorf("read a receipt: %w", err)
+		}
+		if exists && deliveryID != "" && stored.Delivery == deliveryID {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // recording is one Record call. It reads, decides and writes conditionally until a
 // receipt is stored.
 type recording struct {

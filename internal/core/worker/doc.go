@@ -68,4 +68,7 @@
 //	    outcome reaches no circuit breaker, tenant or Retry-After.
 //	W16 A call that was not applied clears the unknown outcomes of its step's earlier calls only if the handler
 //	    reports that none of them was applied, and that none can still be.
+//	W17 A message whose claim id may not identify it starts no task, and is not dropped as another message's
+//	    duplicate. It is dead-lettered, unless its claim exists under its own MessageId, or it is a retry,
+//	    wake-up or replay of an accepted message. While that claim cannot be read, the message waits in place.
 package worker

@@ -67,6 +67,9 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 	if err != nil {
 		return w.Reject(ctx, d, err)
 	}
+	if s, refused := w.refuseTask(ctx, d, task.Refusal); refused {
+		return s
+	}
 	a := w.newAttempt(ctx, d, task)
 	later, admitted := a.passGates(ctx) // may this delivery run now?
 	if !admitted {
@@ -117,6 +120,8 @@ type Task struct {
 	Body []byte
 	// Formers is set if an earlier release or configuration derived another id or payload from this message.
 	Formers Formers
+	// Refusal is set if the message may only continue a claim of its own.
+	Refusal *Refusal
 	// Repair is set if an operator or another tool has edited the payload, which may then replace that of a failed
 	// claim (claim/C20).
 	Repair *claim.Repair
@@ -159,6 +164,8 @@ type DecodeError struct {
 	Summary    string // logged instead of DeadLetter.Description, which may quote the message
 	// Formers is set if the message has former ids. Reject sets DeadLetter.Claim to the first of them that has a claim.
 	Formers Formers
+	// Refusal is set if the message also has one. It takes precedence over DeadLetter and Handlers.
+	Refusal *Refusal
 
 	// Handlers is set if the only problem is a missing handler, and lists the names that the handler may have.
 	// Until NotAfter, the message is left to a live worker that has one of them.
@@ -189,6 +196,9 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 		}
 	}
 	if chosen, ok := errors.AsType[*DecodeError](err); ok {
+		if s, refused := w.refuseTask(ctx, d, chosen.Refusal); refused {
+			return s
+		}
 		if s = w.handOnMessage(ctx, d, chosen); s.Action != delivery.DeadLetter {
 			return s
 		}

@@ -66,6 +66,8 @@ type derived struct {
 
 	id string // the id of the claim that a replay would create; empty unless it is certain
 	otherIDs
+
+	refused bool // a worker may refuse the message, so a claim with its id may be another message's (worker/W17)
 }
 
 // derive decodes a dead letter with the settings of each registered worker, to find its task type, key
@@ -92,6 +94,7 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 			continue
 		}
 		d.add(t, w.current)
+		d.refused = d.refused || t.Refusal != nil
 		if !w.current {
 			continue
 		}
@@ -147,7 +150,7 @@ func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d der
 		stored, err := in.read(ctx, id)
 		switch {
 		case err == nil && (stored == nil || d.excludes(&stored.Claim)):
-		case err != nil, !hasPayloadOf(dead, &stored.Claim) && !stored.Claim.CancelledEarly():
+		case err != nil, d.refused && !stored.Claim.IsOfMessage(decoder.Storable(dead.OriginalID)), !hasPayloadOf(dead, &stored.Claim) && !stored.Claim.CancelledEarly():
 			inDoubt = true
 		case stored.Claim.Status == claim.StatusCompleted:
 			return stored, false

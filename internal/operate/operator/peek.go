@@ -81,6 +81,8 @@ func (c *Census) Add(ctx context.Context, p delivery.Waiting) error {
 		m.Detail = rejected.DeadLetter.Description
 	case err != nil:
 		return fmt.Errorf("decode message %d: %w", p.Sequence, err)
+	case t.Refusal != nil:
+		m.Detail, isInvalid = t.Refusal.Description, true
 	default:
 		m.MessageType, m.Key = t.Origin.Type, t.Origin.Key
 	}

@@ -14,7 +14,8 @@
 //   - A DataContract string or base64Binary, in binary or textual XML: its contents.
 //
 // Claim ids and fingerprints derive from the results, so a body that is accepted must
-// always give the same result. Damaged text is never repaired: two keys could become equal.
+// always give the same result. Damaged text is not repaired: two keys could become equal. The one
+// exception is [ReplaceHalves], whose caller must check that no key depends on a replacement.
 //
 // [IndentJSON] and [EscapeControls] prepare such untrusted JSON for a terminal or a page.
 package content

@@ -97,12 +97,16 @@ func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff"
 
 // Unquote decodes doubly encoded JSON: a JSON string that contains an object or array. It returns any other text
 // unchanged, and false. The JavaScript SDK sends such a string if the message body is JSON.stringify(x).
-func Unquote(text []byte) ([]byte, bool) {
+// Half of a surrogate pair in the inner JSON reads as U+FFFD.
+func Unquote(text []byte) ([]byte, bool) { return UnquoteWith(text, utf8.RuneError) }
+
+// UnquoteWith is Unquote with another replacement for half of a surrogate pair.
+func UnquoteWith(text []byte, half rune) ([]byte, bool) {
 	var s string
 	if jsontext.Value(text).Kind() != '"' || json.Unmarshal(text, &s) != nil {
 		return text, false
 	}
-	inner := jsontext.Value(trimBOM([]byte(s)))
+	inner := jsontext.Value(ReplaceHalves(trimBOM([]byte(s)), half))
 	if kind := inner.Kind(); kind != '{' && kind != '[' || message.CheckCanonical(inner) != nil {
 		return text, false
 	}

@@ -19,6 +19,7 @@ import (
 type reading struct {
 	d    delivery.Delivery
 	text []byte // the body as UTF-8
+	half rune   // what half of a surrogate pair reads as
 	envelope
 }
 
@@ -34,32 +35,36 @@ func (f format) open(d delivery.Delivery) (reading, error) { return f.openWith(d
 // formats can cache the result of unwrap.
 func (f format) openWith(d delivery.Delivery, unwrap func() (content.Body, error)) (reading, error) {
 	if f.opaque != nil && f.opaque(d) {
-		return f.readText(d, bodyOf(d).Text())
+		text := bodyOf(d).Text()
+		if replaced := f.replaceHalves(text); !bytes.Equal(replaced, text) && jsontext.Value(replaced).IsValid() {
+			text = replaced // only for jq, which reads other text as it is
+		}
+		return f.readText(d, text)
 	}
 	body, err := unwrap()
 	if err != nil {
 		return reading{}, err
 	}
-	d.Body, d.BodyIsText = body.Data, body.IsText
-	return f.readText(d, body.JSON())
+	d.Body, d.BodyIsText = f.replaceHalves(body.Data), body.IsText
+	return f.readText(d, f.replaceHalves(body.JSON()))
 }
 
 func (f format) readText(d delivery.Delivery, text []byte) (reading, error) {
-	e, err := f.read(d, text)
+	e, err := f.read(d, text, f.halfRune())
 	if e.payload == nil {
 		e.payload = jsontext.Value("null")
 	}
-	return reading{d, text, e}, err
+	return reading{d, text, f.halfRune(), e}, err
 }
 
 // unquoted undoes double encoding: if the body or payload is a JSON string that contains JSON, it is replaced by
 // the inner JSON. changed reports whether anything was replaced.
 func (r reading) unquoted() (_ reading, changed bool) {
 	isBody := bytes.Equal(r.text, r.payload)
-	if r.payload, changed = content.Unquote(r.payload); isBody && !changed {
+	if r.payload, changed = content.UnquoteWith(r.payload, r.half); isBody && !changed {
 		return r, false
 	}
-	if text, ok := content.Unquote(r.text); ok {
+	if text, ok := content.UnquoteWith(r.text, r.half); ok {
 		r.text, r.d.Body, changed = text, text, true
 	}
 	return r, changed

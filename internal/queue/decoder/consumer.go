@@ -73,13 +73,14 @@ func (s Source) Validate() error {
 type Options struct {
 	Format      string
 	Key         string // jq expression; empty: the format's default key
-	StrictKey   bool   // reject a message if Key builds a null or missing value into its key
 	KeyFunc     func(Message) (string, error)
 	Type        string // the handler for all messages; if empty, each message's type selects its handler
 	TypeFrom    string // a jq expression for a message's type, or NoType; if empty, Format defines the type
 	Consumer    string // part of every claim id, so that different consumers share no claims
 	Projections []Projection
 	Unquoting   map[string]bool // the names of the handlers that decode JSON inside a JSON string themselves
+
+	AllowNullKeyParts bool // accept a message although Key builds a null or missing value into its key
 }
 
 // Enabled reports whether the options select standalone mode.
@@ -103,7 +104,6 @@ type Consumer struct {
 	routes     map[string]*Projection // by task or event type; the value is nil if a handler runs that type
 
 	warnedOfQuoted sync.Map // the names of the handlers that warnOfQuotedPayload has warned about
-	nullWarnings   warningTimes
 }
 
 // NewConsumer validates the options against the names of the worker's handlers.
@@ -169,9 +169,10 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		return worker.Task{}, c.noHandler(ctx, d, m)
 	}
 	key, err := c.key(ctx, m.reading)
-	if err == nil {
-		err = c.checkKeyParts(ctx, d, m.reading)
+	if err != nil {
+		return worker.Task{}, err
 	}
+	refusal, err := c.refusal(ctx, d, m, key)
 	if err != nil {
 		return worker.Task{}, err
 	}
@@ -194,8 +195,10 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	if err != nil {
 		return worker.Task{}, err
 	}
-	c.noteScopes(m, key)
-	c.warnOfUniqueTypes(ctx, d, m)
+	if refusal == nil { // types with an id would crowd out the others
+		c.noteScopes(m, key)
+		c.warnOfUniqueTypes(ctx, d, m)
+	}
 	c.warnOfQuotedPayload(ctx, m)
 	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
 	t := worker.Task{
@@ -212,6 +215,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: Storable(m.messageType), Key: Storable(key), MessageID: Storable(d.OriginalID), TypeFrom: c.options.TypeFrom != ""},
 		BusinessKey: key,
 		Formers:     formers,
+		Refusal:     refusal,
 		Advice:      advice,
 		Body:        m.d.Body,
 	}
@@ -254,27 +258,34 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 			if key, err = c.key(ctx, m.reading); err == nil {
 				unverified, err = c.unverifiedKey(ctx, d, key)
 			}
-			if err == nil {
-				err = c.checkKeyParts(ctx, d, m.reading)
-			}
 			if err != nil {
 				return w.Reject(ctx, d, err)
 			}
 		}
+		refusal, err := c.refusal(ctx, d, m, key)
+		if err != nil {
+			return w.Reject(ctx, d, err)
+		}
 		event, err := p.event(m.payload, m.messageType, key)
 		if err != nil {
 			s := w.Reject(ctx, d, invalid(err, "the message is not a valid event for projection "+p.Container+seeDeadLetter))
-			if event.Entity == invalidEntity {
+			if event.Entity == invalidEntity && refusal == nil { // a repair must not be tied to a key that other events may share
 				s.Receipts = d.ReceiptsWith(delivery.ReceiptRef{Container: p.Container, Entity: event.Entity, Key: event.Key, Digest: event.Digest})
 			}
 			return s
 		}
-		c.noteScopes(m, key)
-		c.warnOfUniqueTypes(ctx, d, m)
 		err = c.addFormers(ctx, d, m, key, p, &event)
 		if err != nil {
 			return w.Reject(ctx, d, err)
 		}
+		if refusal != nil {
+			recorded := func() (bool, error) { return projectors[p.Container].Recorder.RecordedFrom(ctx, event, d.OriginalID) }
+			if s, refused := w.Refuse(ctx, d, refusal, recorded); refused {
+				return s
+			}
+		}
+		c.noteScopes(m, key)
+		c.warnOfUniqueTypes(ctx, d, m)
 		if unverified {
 			event.Effect = rejectUnverified
 		}
@@ -301,7 +312,12 @@ type parsedKey struct{}
 // read parses a message. If the payload is JSON inside a JSON string, read unquotes it only when the message is
 // unusable as it is, because handlers and stored claims may depend on the quoted form.
 func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error) {
-	r, err := c.format.open(d)
+	return c.readAs(ctx, c.format, d)
+}
+
+// readAs is read with a variant of the consumer's format.
+func (c *Consumer) readAs(ctx context.Context, f format, d delivery.Delivery) (parsed, error) {
+	r, err := f.open(d)
 	if err != nil {
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
 	}
@@ -349,8 +365,9 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	if FaultOnly(err) != nil {
 		return err
 	}
+	var refusal *worker.Refusal
 	if key != "" { // another worker would get the message as a scheduled retry, which is not checked
-		if err := c.checkKeyParts(ctx, d, m.reading); err != nil {
+		if refusal, err = c.refusal(ctx, d, m, key); err != nil {
 			return err
 		}
 	}
@@ -372,7 +389,7 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 		return err
 	}
 	return &worker.DecodeError{
-		DeadLetter: s, Summary: s.Description, Formers: formers,
+		DeadLetter: s, Summary: s.Description, Formers: formers, Refusal: refusal,
 		Handlers: slices.Compact(slices.Collect(c.format.routeNames(types))), NotAfter: d.OriginalEnqueuedAt.Add(MaxAge),
 	}
 }

@@ -35,32 +35,47 @@ type envelope struct {
 }
 
 type format struct {
-	// read decodes a delivery. text is the delivery's body, converted to UTF-8.
-	read       func(d delivery.Delivery, text []byte) (envelope, error)
+	// read decodes a delivery. text is the delivery's body, converted to UTF-8. In JSON that is nested in text, half
+	// of a surrogate pair reads as half.
+	read       func(d delivery.Delivery, text []byte, half rune) (envelope, error)
 	keySource  string // where the default key comes from, for error messages; empty if the format has none
 	typeSource string
-	dotNet     bool // types are .NET class names
+	typePaths  []string // the values of -type-from that give the format's own type, the most common first
+	half       rune     // what half of a surrogate pair reads as; zero means U+FFFD
+	dotNet     bool     // types are .NET class names
 	// opaque, if set, reports whether read needs the message's bytes as they were sent.
 	opaque func(delivery.Delivery) bool
 }
 
 var formats = map[string]format{
-	FormatJSON:        {readJSON, "", "Subject", false, nil},
-	FormatRaw:         {readRaw, "", "Subject", false, func(delivery.Delivery) bool { return true }},
-	FormatCloudEvents: {readCloudEvent, "source or id", "type", false, isBinaryEvent},
-	FormatEventGrid:   {readEventGrid, "id", "eventType", false, nil},
-	FormatMassTransit: {readMassTransit, "messageId or the Service Bus MessageId", "messageType", true, nil},
-	FormatNServiceBus: {readNServiceBus, nServiceBusID + " or the Service Bus MessageId", nServiceBusTypes, true, nil},
+	FormatJSON: {read: readJSON, typeSource: "Subject", typePaths: []string{".subject"}},
+	FormatRaw:  {read: readRaw, typeSource: "Subject", typePaths: []string{".subject"}, opaque: func(delivery.Delivery) bool { return true }},
+	FormatCloudEvents: {
+		read: readCloudEvent, keySource: "source or id", typeSource: "type", opaque: isBinaryEvent,
+		typePaths: []string{".body.type", ".properties.cloudEvents_type", `.properties["cloudEvents:type"]`, ".body.Type", ".body[0].type"},
+	},
+	FormatEventGrid: {
+		read: readEventGrid, keySource: "id", typeSource: "eventType",
+		typePaths: []string{".body.eventType", ".body.EventType", ".body[0].eventType"},
+	},
+	FormatMassTransit: {
+		read: readMassTransit, keySource: "messageId or the Service Bus MessageId", typeSource: "messageType", dotNet: true,
+		typePaths: []string{".body.messageType[0]", `.properties["MT-MessageType"] | split(";")[0]`},
+	},
+	FormatNServiceBus: {
+		read: readNServiceBus, keySource: nServiceBusID + " or the Service Bus MessageId", typeSource: nServiceBusTypes, dotNet: true,
+		typePaths: []string{`.properties["` + nServiceBusTypes + `"] | split(";")[0] | split(",")[0]`},
+	},
 }
 
-func readJSON(d delivery.Delivery, text []byte) (envelope, error) {
+func readJSON(d delivery.Delivery, text []byte, _ rune) (envelope, error) {
 	if err := message.CheckCanonical(text); err != nil {
 		return envelope{}, fmt.Errorf("the body is not JSON (use -format raw for other bytes): %w", err)
 	}
 	return envelope{payload: text, types: []string{d.Subject}}, nil
 }
 
-func readRaw(d delivery.Delivery, _ []byte) (envelope, error) {
+func readRaw(d delivery.Delivery, _ []byte, _ rune) (envelope, error) {
 	payload, err := json.Marshal(d.Body) // base64, which decodes into a []byte
 	return envelope{payload: payload, types: []string{d.Subject}}, err
 }
@@ -75,7 +90,7 @@ func isBinaryEvent(d delivery.Delivery) bool {
 
 // readCloudEvent decodes a message according to the CloudEvents AMQP binding. It also accepts a structured-mode
 // event whose content type is missing or application/json.
-func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
+func readCloudEvent(d delivery.Delivery, text []byte, half rune) (envelope, error) {
 	var e struct {
 		SpecVersion string         `json:"specversion"`
 		ID          string         `json:"id"`
@@ -90,7 +105,7 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	if binary {
 		e.SpecVersion, e.ID, e.Source, e.Type = eventAttribute(d, "specversion"), eventAttribute(d, "id"), eventAttribute(d, "source"), eventAttribute(d, "type")
 		e.ContentType, e.Bytes = d.ContentType, d.Body
-	} else if err = decodeEnvelope(text, &e); err != nil {
+	} else if err = decodeEnvelope(text, half, &e); err != nil {
 		return envelope{}, err
 	}
 	switch {
@@ -99,7 +114,7 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	case len(e.Bytes) > 0 && !isNull(e.Data):
 		err = errors.New("the event has both data and data_base64")
 	case len(e.Bytes) > 0:
-		e.Data, err = eventData(content.Body{Data: e.Bytes, ContentType: e.ContentType, IsText: binary && d.BodyIsText})
+		e.Data, err = eventData(content.Body{Data: e.Bytes, ContentType: e.ContentType, IsText: binary && d.BodyIsText}, half)
 	}
 	result := envelope{payload: e.Data, types: []string{e.Type}}
 	if e.Source != "" {
@@ -110,12 +125,12 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 
 // eventData converts an event's data bytes to the payload that the same event would have in CloudEvents'
 // structured mode. JSON is unchanged, text becomes a string, and other bytes become a base64 string.
-func eventData(data content.Body) (_ jsontext.Value, err error) {
+func eventData(data content.Body, half rune) (_ jsontext.Value, err error) {
 	mediaType, _, _ := mime.ParseMediaType(data.ContentType) // an invalid content type is treated as binary
 	switch {
 	case message.IsJSON(data.ContentType):
 		data, err = data.Unwrap()
-		return data.JSON(), err
+		return content.ReplaceHalves(data.JSON(), half), err
 	case data.ContentType == "" && jsontext.Value(data.Text()).IsValid():
 		return data.Text(), nil
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
@@ -131,14 +146,14 @@ func eventData(data content.Body) (_ jsontext.Value, err error) {
 	return json.Marshal(data.Data)
 }
 
-func readEventGrid(_ delivery.Delivery, text []byte) (envelope, error) {
+func readEventGrid(_ delivery.Delivery, text []byte, half rune) (envelope, error) {
 	var e struct {
 		Topic string         `json:"topic"`
 		ID    string         `json:"id"`
 		Type  string         `json:"eventType"`
 		Data  jsontext.Value `json:"data"`
 	}
-	if err := decodeEnvelope(text, &e); err != nil {
+	if err := decodeEnvelope(text, half, &e); err != nil {
 		return envelope{}, err
 	}
 	if e.Type == "" {
@@ -147,10 +162,10 @@ func readEventGrid(_ delivery.Delivery, text []byte) (envelope, error) {
 	return envelope{payload: e.Data, types: []string{e.Type}, key: ScopedKey(e.Topic, e.ID)}, nil
 }
 
-func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
+func readMassTransit(d delivery.Delivery, text []byte, half rune) (envelope, error) {
 	if types := PropertyText(d.Properties, "MT-MessageType"); types != "" && !strings.Contains(d.ContentType, "vnd.masstransit") {
 		// MassTransit's raw JSON serializer puts the types and the id in message properties, and sends no envelope.
-		e, err := readJSON(d, text)
+		e, err := readJSON(d, text, half)
 		e.types, e.key = strings.Split(types, ";"), headerID(d, PropertyText(d.Properties, "MessageId"))
 		return e, err
 	}
@@ -159,7 +174,7 @@ func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
 		Types   []string       `json:"messageType"`
 		Message jsontext.Value `json:"message"`
 	}
-	if err := decodeEnvelope(text, &e); err != nil {
+	if err := decodeEnvelope(text, half, &e); err != nil {
 		return envelope{}, err
 	}
 	if isNull(e.Message) {
@@ -173,8 +188,8 @@ const (
 	nServiceBusTypes = "NServiceBus.EnclosedMessageTypes"
 )
 
-func readNServiceBus(d delivery.Delivery, text []byte) (envelope, error) {
-	e, err := readJSON(d, text)
+func readNServiceBus(d delivery.Delivery, text []byte, half rune) (envelope, error) {
+	e, err := readJSON(d, text, half)
 	e.types, e.key = strings.Split(PropertyText(d.Properties, nServiceBusTypes), ";"), headerID(d, PropertyText(d.Properties, nServiceBusID))
 	for i, name := range e.types {
 		e.types[i] = withoutAssembly(name)
@@ -193,10 +208,10 @@ func withoutAssembly(name string) string {
 
 // decodeEnvelope reads one JSON envelope, and matches its field names case-insensitively. The envelope may be the only
 // element of an array. It may also be inside a JSON string, because the JavaScript SDK encodes a string body again.
-func decodeEnvelope[T any](text jsontext.Value, into *T) error {
+func decodeEnvelope[T any](text jsontext.Value, half rune, into *T) error {
 	var inner string
 	if text.Kind() == '"' && json.Unmarshal(text, &inner) == nil {
-		text = jsontext.Value(inner)
+		text = content.ReplaceHalves([]byte(inner), half)
 	}
 	var batch []jsontext.Value
 	if text.Kind() == '[' && json.Unmarshal(text, &batch) == nil {

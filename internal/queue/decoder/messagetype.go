@@ -97,8 +97,61 @@ func handlerName(messageType string) string {
 	return ascii[:min(len(ascii), message.MaxType-len(suffix))] + suffix
 }
 
-// typeWatch detects a producer that gives every message a new type. The type is part of the claim id, so a resend
-// by that producer would not be recognised as a duplicate.
+var uuidText = regexp.MustCompile(`[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}`)
+
+const (
+	shortestID   = 8 // a shorter MessageId may occur in a type by chance
+	shortestUUID = 32
+)
+
+// idInType returns the description of a refusal if the message's default type contains its MessageId or a UUID, and
+// otherwise "". The type is part of the claim id, so a resend with a new id would be no duplicate.
+func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) string {
+	var id, stable, rest string
+	switch t := m.messageType; {
+	case c.options.TypeFrom != "":
+		return ""
+	case len(d.OriginalID) >= shortestID && strings.Contains(t, d.OriginalID) && uuidText.FindString(d.OriginalID) != d.OriginalID:
+		id, rest = "its MessageId", strings.ReplaceAll(t, d.OriginalID, "")
+		stable = `.messageId as $id | %s | split($id) | join("")`
+	case len(t) >= shortestUUID && uuidText.MatchString(t):
+		id, rest = "a UUID", uuidText.ReplaceAllString(t, "")
+		stable = `%s | gsub("` + uuidText.String() + `"; "")`
+	default:
+		return ""
+	}
+	whole := c.typePath(ctx, m)
+	if stable = quoteFlag(fmt.Sprintf(stable, whole)); dotted(rest) == "" {
+		stable = NoType
+		if c.options.Type == "" {
+			stable += " with -type HANDLER"
+		}
+	}
+	return fmt.Sprintf("the message's type (its %s) contains %s, so a resend would probably run again: to leave out the id, set -type-from %s; "+
+		"if a resend has the same type, set -type-from %s, which keeps the types and ids; then replay the message", c.format.typeSource, id, stable, quoteFlag(whole))
+}
+
+// typePath returns the value of -type-from that gives the message its default type.
+func (c *Consumer) typePath(ctx context.Context, m parsed) string {
+	plain, _ := m.unquoted()
+	for _, path := range c.format.typePaths[1:] {
+		expression, _ := jq.CompileKey(path) // cannot fail: it is a constant
+		if got, err := evalKey(ctx, expression, plain.d.Original(plain.payload), plain.text); err == nil && got == m.messageType {
+			return path
+		}
+	}
+	return c.format.typePaths[0]
+}
+
+// quoteFlag quotes a jq expression that has no apostrophe for a POSIX shell, if necessary.
+func quoteFlag(expression string) string {
+	if strings.ContainsAny(expression, ` ["`) {
+		return "'" + expression + "'"
+	}
+	return expression
+}
+
+// typeWatch detects a producer that gives every message a new type in a way that idInType cannot see, such as a counter.
 type typeWatch struct {
 	mu       sync.Mutex
 	seen     map[uint64]bool // hashes of at most typeSample types
@@ -110,14 +163,11 @@ type typeWatch struct {
 // unique per message.
 const typeSample = 50
 
-var (
-	typeSeed = maphash.MakeSeed()
-	uuidText = regexp.MustCompile(`(?i)[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}`)
-)
+var typeSeed = maphash.MakeSeed()
 
 // looksUnique records a message's type, and reports whether types seem to be unique per message.
 // It returns true at most once, so that only one warning is logged.
-func (w *typeWatch) looksUnique(messageType, messageID string) bool {
+func (w *typeWatch) looksUnique(messageType string) bool {
 	if messageType == "" {
 		return false
 	}
@@ -131,17 +181,15 @@ func (w *typeWatch) looksUnique(messageType, messageID string) bool {
 		w.seen = map[uint64]bool{}
 	}
 	w.seen[hash] = true
-	const shortestID = 8 // a shorter MessageId may occur in a type by chance
-	w.warned = len(messageID) >= shortestID && strings.Contains(messageType, messageID) || uuidText.MatchString(messageType)
 	if len(w.seen) == typeSample {
-		w.warned = w.warned || w.messages < 3*typeSample
+		w.warned = w.messages < 3*typeSample
 		w.seen, w.messages = nil, 0
 	}
 	return w.warned
 }
 
 func (c *Consumer) warnOfUniqueTypes(ctx context.Context, d delivery.Delivery, m parsed) {
-	if c.types.looksUnique(m.messageType, d.OriginalID) {
+	if c.types.looksUnique(m.messageType) {
 		c.Log.LogAttrs(ctx, slog.LevelWarn, "message types look unique per message, so a resend with the same key runs again",
 			slog.String("message", d.MessageID), slog.String("typeFrom", c.typeSource()),
 			slog.String("remedy", "set -type-from none with -type, or set -type-from to an expression for the stable part of the type"))

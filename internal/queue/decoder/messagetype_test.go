@@ -82,8 +82,6 @@ func TestDecode_WarnsOnceOfUniqueTypes(t *testing.T) {
 		subject            func(n int) string
 		messages, warnings int
 	}{
-		{"UUID", "", func(int) string { return "Placed/0f8fad5b-d9cb-469f-a165-70867728950e" }, 1, 1},
-		{"MessageId", "", func(int) string { return "Placed/message-1" }, 1, 1},
 		{"counter", "", strconv.Itoa, 1000, 1},
 		{"many kinds", "", func(n int) string { return strconv.Itoa(n % 40) }, 1000, 0},
 		{"a new kind now and then", "", func(n int) string { return strconv.Itoa(n / 10) }, 1000, 0},

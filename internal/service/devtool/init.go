@@ -39,7 +39,6 @@ func (t Tool) initModule(ctx context.Context, args []string) error {
 		return err
 	}
 	if p.Enabled() {
-		p.StrictKey = true // only for a new project: an upgrade must not make a deployment reject messages
 		p.Sample = p.newSample(ctx)
 	}
 	files, err := t.moduleFiles(ctx, dir, *module, *source, &p)

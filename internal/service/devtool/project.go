@@ -147,12 +147,8 @@ func (p *project) Queues() []string {
 
 // WorkerFlags returns the deployed settings as flags.
 func (p *project) WorkerFlags() string {
-	flags := commandLine("queue", p.Source.Queue, "topic", p.Source.Topic, "subscription", p.Source.Subscription,
+	return commandLine("queue", p.Source.Queue, "topic", p.Source.Topic, "subscription", p.Source.Subscription,
 		"retry-queue", p.Source.RetryQueue, "format", p.Format, "key", p.Key, "type", p.Type, "type-from", p.TypeFrom)
-	if p.StrictKey {
-		flags += " -strict-key"
-	}
-	return flags
 }
 
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)

@@ -129,6 +129,9 @@ func (p *project) decodeSample(ctx context.Context, s sample) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
+	if task.Refusal != nil {
+		return "", errors.New(task.Refusal.Description)
+	}
 	type customer struct{ ID, Name string } // as in the quickstart example
 	if err := json.Unmarshal(task.Payload, new(customer)); err != nil && p.Format != decoder.FormatRaw {
 		return "", fmt.Errorf("its payload does not fit the type customer in handler.go: %w", err)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"oneeffect/internal/azure/cosmos"
@@ -35,7 +36,11 @@ type Standalone struct {
 func (c *Standalone) register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Format, "format", c.Format, `message format: task for the orchestrator's messages, or json, raw, cloudevents, eventgrid, masstransit or nservicebus for standalone mode (default "task")`)
 	flags.StringVar(&c.Key, "key", c.Key, "standalone mode: jq expression for the deduplication key, over body, payload, properties, messageId, subject, correlationId and sessionId (default: the format's message id; required for json and raw)")
-	flags.BoolVar(&c.StrictKey, "strict-key", c.StrictKey, "standalone mode: dead-letter a message if -key builds a null or missing value into its key, which could make different messages duplicates (default: log a warning, and use the key)")
+	flags.BoolFunc("strict-key", "standalone mode: dead-letter a message if -key builds a null or missing value into its key, which could make different messages duplicates; -strict-key=false uses such a key (default: true)", func(value string) error {
+		strict, err := strconv.ParseBool(value)
+		c.AllowNullKeyParts = err == nil && !strict
+		return err
+	})
 	flags.StringVar(&c.Type, "type", c.Type, "standalone mode: handler that runs every message (default: chosen by the message's type)")
 	flags.StringVar(&c.TypeFrom, "type-from", c.TypeFrom, "standalone mode: jq expression for a message's type, over the inputs of -key, or none to deduplicate by key alone; the type chooses the handler and is part of the claim id (default: the format's type, which is the Subject for json and raw)")
 	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; changing it lets processed messages run again (default: the path of the queue or subscription)")
@@ -56,8 +61,8 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*decoder.Con
 		o.Format = decoder.FormatJSON
 	}
 	if !o.Enabled() {
-		if cmp.Or(o.Key, o.Type, o.TypeFrom, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || o.StrictKey || c.FinishOnly || len(o.Projections) > 0 {
-			return nil, errors.New("-key, -strict-key, -type, -type-from, -consumer, -topic, -subscription, -retry-queue, -finish-only and projections require standalone mode: set -format, for example to json")
+		if cmp.Or(o.Key, o.Type, o.TypeFrom, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || c.FinishOnly || len(o.Projections) > 0 {
+			return nil, errors.New("-key, -type, -type-from, -consumer, -topic, -subscription, -retry-queue, -finish-only and projections require standalone mode: set -format, for example to json")
 		}
 		return nil, c.checkSource(handlers, false)
 	}

@@ -30,7 +30,7 @@ const (
 
 func (a *app) peek() *cobra.Command {
 	var o decoder.Options
-	t, limit := &target{app: a}, 1000
+	t, limit, strict := &target{app: a}, 1000, true
 	c := &cobra.Command{
 		Use: "peek", Short: "Decode a queue's waiting messages as a worker would, without receiving them", Args: cobra.NoArgs,
 		Long: `Decode the waiting messages of a queue or subscription as a worker with these flags
@@ -46,11 +46,12 @@ The table has a few examples of each finding. JSON output has every message with
 			if err := cmp.Or(t.requireSource(c), checkReading(o)); err != nil {
 				return err
 			}
+			o.AllowNullKeyParts = !strict
 			return t.peek(c.Context(), o, limit)
 		},
 	}
 	t.addReadingFlags(c, &o)
-	c.Flags().BoolVar(&o.StrictKey, "strict-key", false, "the worker's -strict-key: also count a message as invalid if a part of its key is null or missing")
+	c.Flags().BoolVar(&strict, "strict-key", strict, "the worker's -strict-key: count a message as invalid if a part of its key is null or missing")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of messages to read")
 	return c
 }
@@ -147,7 +148,7 @@ func (a *app) printCensus(c *operator.Census) error {
 		count("messages", c.Messages, ""),
 		{"types", cmp.Or(strings.Join(types, ", "), "-")},
 		count("invalid", c.Invalid, "a worker would dead-letter them"),
-		count("null keys", c.NullKeys, "a part of the key is null or missing, so different messages can be duplicates; a worker with -strict-key dead-letters them"),
+		count("null keys", c.NullKeys, "a part of the key is null or missing, so different messages can be duplicates; a worker dead-letters them, unless it has -strict-key=false"),
 		count("duplicates", c.Duplicates, "a worker would drop them"),
 		count("conflicts", c.Conflicts, "a worker would dead-letter them; is the key specific enough?"),
 		count("redelivered", c.Redelivered, "a consumer has had them, and may have applied them"),

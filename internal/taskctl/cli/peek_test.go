@@ -62,8 +62,10 @@ func TestPeek_CountsKeysWithANullPart(t *testing.T) {
 	s.sendOrders(`{"account":"A","id":"1"}`, `{"account":"A","id":null}`, `{"account":"A","id":null}`, `{"account":"B"}`, `<order/>`)
 	const peek = "peek --queue=orders --format=json --key=.body.account+.body.id"
 	runCases(t, s.env[:1], []commandCase{
-		{peek, command.ExitOK, "null keys & 3 & -strict-key | duplicate & .body.id"},
-		{peek + " -o json", command.ExitOK, `"nullKeys": 3 | "invalid": 1 | "duplicates": 1`},
+		{peek, command.ExitOK, "null keys & 3 & -strict-key=false | invalid & .body.id"},
+		{peek + " --strict-key=false", command.ExitOK, "null keys & 3 | duplicate & .body.id"},
+		{peek + " -o json", command.ExitOK, `"nullKeys": 3 | "invalid": 4 | "duplicates": 0`},
+		{peek + " -o json --strict-key=false", command.ExitOK, `"nullKeys": 3 | "invalid": 1 | "duplicates": 1`},
 		{peek + " -o json --strict-key", command.ExitOK, `"nullKeys": 3 | "invalid": 4 | "duplicates": 0`},
 		{peek + ` -o json --key=.body.account+(.body.id//"")`, command.ExitOK, `"nullKeys": 0 | "duplicates": 1`},
 	})
