@@ -204,7 +204,8 @@
 //
 //	oneeffect.Handle(w, "billing.month", oneeffect.Idempotent(24*time.Hour),
 //		func(ctx context.Context, t oneeffect.Task[oneeffect.Occurrence]) (struct{}, error) {
-//			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", t.Payload)
+//			run := map[string]string{"month": t.Payload.Local().Format("2006-01")}
+//			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", run)
 //		},
 //		oneeffect.WithAttempts(50), oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 //

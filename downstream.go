@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
@@ -17,6 +18,7 @@ import (
 type downstream struct {
 	worker      *Worker
 	name        string
+	zone        *time.Location // of the handler's schedule, or nil
 	atMostOnce  bool
 	excusesDial bool // a failed dial spends no try
 	health      func(context.Context) error

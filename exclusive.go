@@ -35,8 +35,10 @@ import (
 // workflow cannot be exclusive. The source must be an existing queue without sessions, or a subscription with
 // [Config.RetryQueue]. See docs/reference/exclusive.md.
 func WithExclusive[P any](key func(P) string) Option {
-	of := func(_ context.Context, c handler.Call) (string, error) { return fromPayload(c.Payload, key) }
 	return func(o *options) {
+		of := func(_ context.Context, c handler.Call) (string, error) {
+			return fromPayload(c.Payload, o.task.zone, key)
+		}
 		o.task.exclusive = &exclusiveOption{of, reflect.TypeFor[P]()}
 		o.require(key != nil, "WithExclusive: the function is nil")
 	}

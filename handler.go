@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"reflect"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -89,7 +90,7 @@ func newStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 	o.require(typed || o.lookup == nil, "WithLookup: the function must accept Task[%v] and return %v, like the handler", reflect.TypeFor[P](), reflect.TypeFor[R]())
 	o.require(fn != nil, "the handler function is nil")
 	o.require(idempotency.atMostOnce || idempotency.atLeastOnce || idempotency.readOnly || idempotency.window > 0, "pass AtMostOnce(), or Idempotent(window) with the time for which the downstream retains a key")
-	d := &downstream{worker: r.worker, name: r.Type + " " + name, atMostOnce: idempotency.atMostOnce, health: o.health}
+	d := &downstream{worker: r.worker, name: r.Type + " " + name, zone: r.options.task.zone, atMostOnce: idempotency.atMostOnce, health: o.health}
 	d.excusesDial = idempotency.window > 0 || idempotency.readOnly
 	step := handler.Step{
 		Name: name, Idempotent: !idempotency.atMostOnce, KeyWindow: idempotency.window, Timeout: o.timeout, Digest: o.digest, ReadOnly: idempotency.readOnly,
@@ -111,7 +112,7 @@ func invalidPayload[P any](err error) handler.Report {
 
 func callMethod[P, R any](d *downstream, fn func(context.Context, Task[P]) (R, error)) method {
 	return func(ctx context.Context, c handler.Call, requests *httpcall.Call) handler.Outcome {
-		t, err := newTask[P](c, d.worker.calls.HTTP(requests), d.worker.log)
+		t, err := newTask[P](c, d.zone, d.worker.calls.HTTP(requests), d.worker.log)
 		if err != nil {
 			return handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent, Report: invalidPayload[P](err)}
 		}
@@ -133,7 +134,7 @@ func callMethod[P, R any](d *downstream, fn func(context.Context, Task[P]) (R, e
 
 func lookupMethod[P, R any](d *downstream, lookup lookupFunc[P, R]) method {
 	return func(ctx context.Context, c handler.Call, requests *httpcall.Call) handler.Outcome {
-		t, err := newTask[P](c, d.worker.calls.HTTP(requests), d.worker.log)
+		t, err := newTask[P](c, d.zone, d.worker.calls.HTTP(requests), d.worker.log)
 		if err != nil {
 			return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "the payload cannot be decoded", Detail: err.Error()}}
 		}
@@ -150,13 +151,14 @@ func lookupMethod[P, R any](d *downstream, lookup lookupFunc[P, R]) method {
 	}
 }
 
-func newTask[P any](c handler.Call, client *http.Client, log *slog.Logger) (Task[P], error) {
+func newTask[P any](c handler.Call, zone *time.Location, client *http.Client, log *slog.Logger) (Task[P], error) {
 	t := Task[P]{
 		ID: c.Task, Type: c.Type, IdempotencyKey: c.Key, FirstCallAt: c.FirstCallAt.UTC(), MessageKey: c.OriginalKey,
 		HTTPClient: client, Attempt: c.Attempt, results: c.Results, step: c.Step, source: c.Source, log: log, progress: c.Progress,
 	}
 	var err error
 	t.Payload, err = decodePayload[P](c.Payload)
+	localize(&t.Payload, zone)
 	return t, err
 }
 
@@ -174,11 +176,12 @@ func decodePayload[P any](text []byte) (payload P, err error) {
 }
 
 // fromPayload decodes a payload, and returns what the function of an option such as WithLabels derives from it.
-func fromPayload[P, V any](text []byte, derive func(P) V) (zero V, _ error) {
+func fromPayload[P, V any](text []byte, zone *time.Location, derive func(P) V) (zero V, _ error) {
 	payload, err := decodePayload[P](text)
 	if err != nil {
 		return zero, errors.New(invalidPayload[P](err).Description)
 	}
+	localize(&payload, zone)
 	return derive(payload), nil
 }
 

@@ -28,6 +28,7 @@ func Invoke[R, P any](ctx context.Context, w *Worker, step string, t Task[P]) (r
 				return result, fmt.Errorf("oneeffect: handler %q, step %q is not a function from Task[%v] to %v", t.Type, step, reflect.TypeFor[P](), reflect.TypeFor[R]())
 			}
 			t.step, t.log, t.HTTPClient = step, w.cfg.Logger, cmp.Or(t.HTTPClient, w.client)
+			localize(&t.Payload, r.options.task.zone)
 			return fn(ctx, t)
 		}
 	}

@@ -16,8 +16,10 @@ import (
 // An invalid label is omitted with a warning in the log, and a panic omits all. The task still runs, but a search by
 // that label misses it. See docs/reference/labels.md.
 func WithLabels[P any](labels func(P) map[string]string) Option {
-	of := func(_ context.Context, text []byte) (map[string]string, error) { return fromPayload(text, labels) }
 	return func(o *options) {
+		of := func(_ context.Context, text []byte) (map[string]string, error) {
+			return fromPayload(text, o.task.zone, labels)
+		}
 		o.task.labels = &labelsOption{of, reflect.TypeFor[P]()}
 		o.require(labels != nil, "WithLabels: the function is nil")
 	}

@@ -72,6 +72,7 @@ type taskOptions struct {
 	exclusive *exclusiveOption
 	labels    *labelsOption
 	schedule  *message.Schedule
+	zone      *time.Location // of schedule
 	deadline  time.Duration
 }
 

@@ -14,6 +14,34 @@ import (
 // Occurrence is the payload of a task that a schedule has started.
 type Occurrence struct {
 	Due time.Time `json:"due"` // the scheduled time, in UTC; the task may run much later
+
+	zone *time.Location // set by the worker, because it is no part of the payload
+}
+
+// Local returns the scheduled time in the zone of the handler's schedule. Take a job's day or month from it: midnight
+// on 1 February in Berlin is still January in UTC.
+//
+// In a handler without [WithSchedule], such as that of a child, Local returns Due. So pass a child its day or month.
+func (o Occurrence) Local() time.Time { return o.Due.In(cmp.Or(o.zone, o.Due.Location())) }
+
+func (o *Occurrence) setZone(zone *time.Location) {
+	if o != nil {
+		o.zone = zone
+	}
+}
+
+// localize gives a schedule's zone to a payload that is, points to or embeds an Occurrence. zone is nil without a schedule.
+func localize[P any](payload *P, zone *time.Location) {
+	if zone == nil {
+		return
+	}
+	v := reflect.ValueOf(payload)
+	if v.Elem().Kind() == reflect.Pointer {
+		v = v.Elem()
+	}
+	if o, ok := v.Interface().(interface{ setZone(*time.Location) }); ok && !v.IsNil() {
+		o.setZone(zone)
+	}
 }
 
 // Missed decides which of a schedule's missed times run. Times are missed while no worker runs, while the task type is
@@ -29,8 +57,7 @@ const (
 // WithSchedule starts one task at each time of a cron expression, however many workers run. With "0 2 1 * *" and
 // "Europe/Berlin", the handler "billing.month" runs at 02:00 on the first of each month. Its payload is an
 // [Occurrence], and February's task has the key "billing.month@2027-02-01T01:00:00Z". Take the month from
-// [Occurrence.Due], because with time.Now a late task would bill the wrong one. Due is in UTC, so convert it with
-// [time.Time.In] first: midnight on 1 February in Berlin is still January in UTC.
+// [Occurrence.Local], because with time.Now a late task would bill the wrong one.
 //
 // expression has five fields, or is a name such as "@daily". zone is an IANA name, or empty for UTC. A fixed time that
 // daylight saving skips or repeats runs once. A starting worker logs the next three times, and warns of an expression
@@ -48,7 +75,9 @@ const (
 func WithSchedule(expression, zone string, missed Missed) Option {
 	return func(o *options) {
 		o.task.schedule = &message.Schedule{Cron: expression, Zone: cmp.Or(zone, "UTC"), Missed: string(missed)}
-		_, err := cron.Parse(expression, zone)
+		_, err := cron.Parse(expression, "")
+		o.require(err == nil, "WithSchedule: %w", err)
+		o.task.zone, err = cron.Zone(zone)
 		o.require(err == nil, "WithSchedule: %w", err)
 		o.require(missed == MissedAll || missed == MissedLatest, "WithSchedule: missed is %q: pass MissedAll or MissedLatest", missed)
 	}

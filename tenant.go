@@ -23,8 +23,10 @@ import (
 // [Config.RetryQueue]. Without one, a tenant's waiting messages stay locked, and 1,000 of them stop the worker from
 // receiving. See docs/reference/outages.md.
 func WithTenant[P any](tenant func(P) string, concurrency int) Option {
-	of := func(_ context.Context, c handler.Call) (string, error) { return fromPayload(c.Payload, tenant) }
 	return func(o *options) {
+		of := func(_ context.Context, c handler.Call) (string, error) {
+			return fromPayload(c.Payload, o.task.zone, tenant)
+		}
 		o.task.tenants = tenantOption{&handler.Tenants{Of: of, Concurrency: concurrency}, reflect.TypeFor[P]()}
 		o.require(tenant != nil, "WithTenant: the function is nil")
 		o.require(concurrency >= 0, "WithTenant: the concurrency is %d: pass at least 1, or 0 for no limit", concurrency)

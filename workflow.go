@@ -53,7 +53,7 @@ func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) 
 	r.errs, r.StepTimeout = append(r.errs, r.options.err), cmp.Or(r.options.timeout, message.DefaultTimeout)
 	r.Unquotes = isComposite(reflect.TypeFor[P]())
 	r.Workflow = func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
-		t, err := newTask[P](c, nil, nil)
+		t, err := newTask[P](c, r.options.task.zone, nil, nil)
 		if err != nil {
 			ask(handler.Request{Kind: handler.AskStop, Reason: message.InvalidPayload, Report: invalidPayload[P](err)})
 		}

@@ -211,7 +211,7 @@ func TestSchedule_GivesUpOnWorkThatNeverDrains(t *testing.T) {
 	})
 }
 
-const scheduledYAML = "- {type: job, request: {url: 'https://api.example/y', json: .payload}, idempotency: {honoured: true}, schedule: {cron: '* * * * *'}}"
+const scheduledYAML = "- {type: job, request: {url: 'https://api.example/y', json: .payload}, idempotency: {honoured: true}, schedule: {cron: '* * * * *', missed: latest}}"
 
 func TestSchedule_InYAML(t *testing.T) {
 	t.Parallel()
@@ -258,4 +258,42 @@ func TestSchedule_IsIgnoredByDefaultOnEverySource(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Midnight on 1 February in Berlin is still January in UTC.
+func TestOccurrence_LocalIsInTheSchedulesZone(t *testing.T) {
+	t.Parallel()
+	type embedded struct{ oneeffect.Occurrence }
+	var seen list[string]
+	note := func(place string, o oneeffect.Occurrence) string {
+		seen.add(place + " " + o.Due.Format(time.RFC3339) + " " + o.Local().Format(time.RFC3339))
+		return place
+	}
+	monthly := oneeffect.WithSchedule("@monthly", "Europe/Berlin", oneeffect.MissedAll)
+	register := func(w *oneeffect.Worker) {
+		oneeffect.HandleWorkflow(w, "workflow", func(wf *oneeffect.Workflow[oneeffect.Occurrence]) (string, error) {
+			note("workflow", wf.Payload)
+			return oneeffect.RunStep(wf, "step", idempotent, func(_ context.Context, t oneeffect.Task[oneeffect.Occurrence]) (string, error) {
+				return note("step", t.Payload), nil
+			})
+		}, oneeffect.WithExclusive(func(o oneeffect.Occurrence) string { return note("exclusive", o) }), monthly,
+			oneeffect.WithTenant(func(o oneeffect.Occurrence) string { return note("tenant", o) }, 0),
+			oneeffect.WithLabels(func(o oneeffect.Occurrence) map[string]string { return map[string]string{"a": note("labels", o)} }))
+		oneeffect.Handle(w, "pointer", idempotent, func(_ context.Context, t oneeffect.Task[*oneeffect.Occurrence]) (string, error) {
+			return note("pointer", *t.Payload), nil
+		}, monthly)
+		oneeffect.Handle(w, "embedded", idempotent, func(_ context.Context, t oneeffect.Task[embedded]) (string, error) {
+			return note("embedded", t.Payload.Occurrence), nil
+		}, monthly)
+	}
+	Run(t, Options{Register: register, Config: onQueue, Schedules: true}, func(t *testing.T, s *System) {
+		s.Advance(32 * day)
+		var want []string
+		for _, place := range []string{"embedded", "exclusive", "labels", "pointer", "step", "tenant", "workflow"} {
+			want = append(want, place+" 2000-01-31T23:00:00Z 2000-02-01T00:00:00+01:00")
+		}
+		if got := slices.Compact(slices.Sorted(slices.Values(seen.all()))); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }

@@ -22,7 +22,7 @@ func register(w *oneeffect.Worker) {
 }
 
 func invoiceAll(wf *oneeffect.Workflow[oneeffect.Occurrence]) (string, error) {
-	day := wf.Payload.Due.Format(time.DateOnly) // Due is in UTC, which has Berlin's date at 03:30
+	day := wf.Payload.Local().Format(time.DateOnly)
 	customers, err := oneeffect.RunStep(wf, "customers", oneeffect.ReadOnly(), listCustomers)
 	if err != nil {
 		return "", err

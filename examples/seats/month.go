@@ -17,7 +17,7 @@ type invoice struct {
 //
 // For more than 1,000 accounts, work in pages, as docs/reference/workflow-rules.md shows.
 func (b billing) billAll(wf *oneeffect.Workflow[oneeffect.Occurrence]) (string, error) {
-	month := wf.Payload.Due.Format("2006-01") // Due is in UTC, which has Berlin's date at 02:00
+	month := wf.Payload.Local().Format("2006-01")
 	accounts, err := oneeffect.RunStep(wf, "accounts", oneeffect.ReadOnly(), b.listAccounts)
 	if err != nil {
 		return "", err

@@ -26,7 +26,7 @@ const shopHandlers = `
   steps:
     - {name: charge, request: {url: "%[1]s/charge"}, idempotency: {honoured: true}}
     - {name: grant, request: {url: "%[1]s/grant"}, idempotency: {honoured: true}}
-- {type: report.send, schedule: {cron: %[2]q}, request: {url: "%[1]s/report"}, idempotency: {honoured: true}}
+- {type: report.send, schedule: {cron: %[2]q, missed: latest}, request: {url: "%[1]s/report"}, idempotency: {honoured: true}}
 `
 
 // shop is a console with one source, whose downstream rejects a task with the text in its field "reject".

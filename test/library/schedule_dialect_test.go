@@ -12,7 +12,7 @@ func TestSchedule_AStartingWorkerLogsTheNextTimesAndWarnsOnce(t *testing.T) {
 	inOffice(t, func(o *office) {
 		o.schedule("a", tick{cron: "0 9 1 * MON", missed: oneeffect.MissedAll}, func(c *oneeffect.Config) {
 			c.Logger = o.Log.Logger(slog.LevelInfo)
-			c.HandlersYAML = []byte(`- {type: report, request: {url: "http://h/x"}, idempotency: {honoured: true}, schedule: {cron: "0 7 ? * 2-6"}}`)
+			c.HandlersYAML = []byte(`- {type: report, request: {url: "http://h/x"}, idempotency: {honoured: true}, schedule: {cron: "0 7 ? * 2-6", missed: all}}`)
 		})
 		for level, facts := range map[string][]string{
 			"WARN": {"time.Monday", "MON-FRI"},

@@ -99,7 +99,7 @@ var fieldExamples = map[string]string{
 	"idempotency": "{ honoured: false }",
 	"retry":       "{ attempts: 8, backoff: 2s..5m }",
 	"limits":      "{ concurrency: 4, rate: 20/s }",
-	"schedule":    `{ cron: "0 2 1 * *", zone: Europe/Berlin }`,
+	"schedule":    `{ cron: "0 2 1 * *", zone: Europe/Berlin, missed: all }`,
 	"tls":         "{ ca: ca.pem }",
 	"response":    "{ success: '.body.ok' }",
 	"poll":        "{ done: '.body.finished' }",

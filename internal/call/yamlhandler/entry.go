@@ -85,6 +85,7 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	p.earlier, p.messageFields = nil, nil
 	d := Declared{Type: e.Type}
 	p.checkType(item, d.Type)
+	d.Schedule = p.schedule(item, e.Schedule)
 	if merged := e.Steps != nil && !e.Call.Request.URL.present(); merged || field(item, "steps") != nil {
 		d.Requests = p.steps(item, e)
 	} else {
@@ -98,6 +99,7 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	}
 	for i := range d.Requests {
 		d.Requests[i].messageFields = p.messageFields // those of every step, because the first one checks the later requests
+		d.Requests[i].dueZone = p.dueZone
 	}
 	p.retry(item, e, &d)
 	if r := e.Limits.Rate; r.Calls > 0 {
@@ -109,7 +111,6 @@ func (p *parser) handler(item *yaml.Node) Declared {
 		p.warnOfBlockedKeys(item, d)
 	}
 	d.Labels = p.labels(item, e.Labels)
-	d.Schedule = p.schedule(item, e.Schedule)
 	d.Limits.FleetRate = message.Rate(e.Limits.FleetRate)
 	if n := e.Limits.Concurrency; n != nil {
 		if d.Limits.Concurrency = *n; *n < 1 {

@@ -51,9 +51,11 @@ func (p *parser) labels(item *yaml.Node, entries map[string]scalar) func(context
 	if labels == nil {
 		return nil
 	}
+	zone := p.dueZone
 	return func(ctx context.Context, payload []byte) (_ map[string]string, first error) {
 		in, values := input{}, map[string]string{}
 		in["payload"], _ = jq.Lazy(payload)
+		addDue(in, payload, zone)
 		for _, l := range labels {
 			value, err := l.eval(ctx, in)
 			if err == nil {

@@ -37,7 +37,7 @@ func (p *parser) compileLimit(item *yaml.Node, name string, s scalar, example st
 	default:
 		p.messageFields = nil
 		e.expr = p.compileExpr(e.line, source, limitInputs, compile)
-		e.reader.messageFields, e.reader.secrets = p.messageFields, p.secrets
+		e.reader.messageFields, e.reader.dueZone, e.reader.secrets = p.messageFields, p.dueZone, p.secrets
 		p.checkBraces(e.line, "limits."+name, source, e.expr)
 	}
 	return e

@@ -201,7 +201,8 @@ type Request struct {
 
 	repeatFields bool // a form repeats the name of an array for each value
 
-	messageFields []string // the fields of the task's message that the handler reads
+	messageFields []string       // the fields of the task's message that the handler reads
+	dueZone       *time.Location // the zone of .due, or nil if the handler does not read it
 
 	inputs  []resultInput // the results of earlier steps, one entry per step
 	expects *shape.Node   // the fields of this step's result that later steps read, or nil

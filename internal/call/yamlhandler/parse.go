@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v4"
 
@@ -74,6 +75,9 @@ type parser struct {
 	earlier  []string // the steps before the current call
 
 	messageFields []string // the fields of the message that the current entry reads
+
+	zone    *time.Location // of the current entry's schedule, or nil
+	dueZone *time.Location // zone, once an expression of the entry reads .due
 
 	exprs   []*jq.Expr // the expressions of the current call
 	secrets secrets    // the secrets of the current call

@@ -53,7 +53,7 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 	p.checkPollErrors(e.Failed.line, d.failed)
 	if t := p.template(e.URL, responseInputs); len(t.exprs) == 1 && t.fill("") == "" {
 		d.link = t.exprs[0]
-		if d.link != nil && responseInputs.Check(d.link) == nil && linkInputs.Check(d.link) != nil {
+		if d.link != nil && p.withDue(responseInputs).Check(d.link) == nil && linkInputs.Check(d.link) != nil {
 			p.errorf(e.URL.line, "a poll.url that is one expression can read only %s: start it with a scheme and host to use other inputs", linkInputs)
 		}
 	} else if e.URL.present() {

@@ -48,6 +48,7 @@ func (d Request) input(c handler.Call) input {
 		in["payload"] = payload
 	}
 	d.addMessage(in, c.Source)
+	addDue(in, c.Payload, d.dueZone)
 	return in
 }
 

@@ -2,14 +2,20 @@ package yamlhandler
 
 import (
 	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
 
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/cron"
 	"oneeffect/internal/message"
+	"oneeffect/internal/queue/jq"
 )
 
-const quoteCron = `put the cron expression in quotes, as in schedule: { cron: "0,30 * * * *" }`
+const quoteCron = `put the cron expression in quotes, as in schedule: { cron: "0,30 * * * *", missed: all }`
+
+const chooseMissed = "write missed: all to run every missed time, as a bill needs, or missed: latest to run only the last and skip the others"
 
 type scheduleEntry struct {
 	Cron   scalar `yaml:"cron"`
@@ -17,11 +23,14 @@ type scheduleEntry struct {
 	Missed scalar `yaml:"missed"`
 }
 
-// schedule validates a handler's schedule, and returns nil if it has none.
+// schedule validates a handler's schedule, and returns nil if it has none. Call it before the handler's expressions are
+// compiled, because only those of a scheduled handler can read .due.
 func (p *parser) schedule(item *yaml.Node, e *scheduleEntry) *message.Schedule {
+	p.zone, p.dueZone = nil, nil
 	if e == nil && field(item, "schedule") == nil {
 		return nil
 	}
+	p.zone = time.UTC
 	if e == nil || !e.Cron.present() {
 		p.errorf(at(item, "schedule", "cron"), "schedule has no cron expression: write schedule: %s", fieldExamples["schedule"])
 		return nil
@@ -30,7 +39,7 @@ func (p *parser) schedule(item *yaml.Node, e *scheduleEntry) *message.Schedule {
 		p.errorf(e.Cron.line, "inside { }, a comma ends a value: %s", quoteCron)
 		return nil
 	}
-	s := &message.Schedule{Cron: e.Cron.value, Zone: cmp.Or(e.Zone.value, "UTC"), Missed: cmp.Or(e.Missed.value, message.MissedLatest)}
+	s := &message.Schedule{Cron: e.Cron.value, Zone: cmp.Or(e.Zone.value, "UTC"), Missed: e.Missed.value}
 	// The expression and the zone are parsed apart, so that each error has its own line.
 	warning, err := cron.Review(s.Cron, s.Zone, cron.YAML)
 	if err != nil {
@@ -38,13 +47,41 @@ func (p *parser) schedule(item *yaml.Node, e *scheduleEntry) *message.Schedule {
 	} else if warning != "" {
 		p.warnf(e.Cron.line, "%s", warning)
 	}
-	if _, err := cron.Parse("@daily", s.Zone); err != nil {
+	zone, err := cron.Zone(s.Zone)
+	if p.zone = cmp.Or(zone, time.UTC); err != nil {
 		p.errorf(e.Zone.line, "%v", err)
 	}
-	if s.Missed != message.MissedAll && s.Missed != message.MissedLatest {
-		p.errorf(e.Missed.line, "schedule.missed is %q: write all to run every missed time, or latest to run only the last", s.Missed)
+	switch s.Missed {
+	case message.MissedAll, message.MissedLatest:
+	case "":
+		p.errorf(at(item, "schedule", "missed"), "schedule.missed is required: %s", chooseMissed)
+	default:
+		p.errorf(e.Missed.line, "schedule.missed is %q: %s", s.Missed, chooseMissed)
 	}
 	return s
+}
+
+// withDue adds .due to inputs if the current entry has a schedule.
+func (p *parser) withDue(inputs jq.Inputs) jq.Inputs {
+	if p.zone != nil {
+		inputs.Fields = append(slices.Clip(inputs.Fields), "due")
+	}
+	return inputs
+}
+
+// noteDue records whether e reads .due. A handler's input has it only then, so that "json: ." does not send it.
+func (p *parser) noteDue(e *jq.Expr) {
+	if e.Selects("due") {
+		p.dueZone = p.zone
+	}
+}
+
+// addDue adds the payload's scheduled time to in, in the given zone. It adds nothing if either is missing.
+func addDue(in input, payload []byte, zone *time.Location) {
+	var occurrence struct{ Due time.Time }
+	if zone != nil && json.Unmarshal(payload, &occurrence) == nil && !occurrence.Due.IsZero() {
+		in["due"] = occurrence.Due.In(zone).Format(time.RFC3339)
+	}
 }
 
 // splitAtComma reports whether YAML has read the rest of an unquoted expression as a key, as in { cron: 0,30 * * * * }.

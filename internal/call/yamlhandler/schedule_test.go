@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 )
 
@@ -17,10 +18,10 @@ func loadWithSchedule(schedule string) (Loaded, error) {
 func TestSchedule_ReachesTheHandler(t *testing.T) {
 	for text, want := range map[string]message.Schedule{
 		`{ cron: "0 2 1 * *", zone: Europe/Berlin, missed: all }`: {Cron: "0 2 1 * *", Zone: "Europe/Berlin", Missed: message.MissedAll},
-		`{ cron: "@daily" }`:                   {Cron: "@daily", Zone: "UTC", Missed: message.MissedLatest},
-		`{ cron: 0 2 * * *, missed: latest }`:  {Cron: "0 2 * * *", Zone: "UTC", Missed: message.MissedLatest},
-		"\n    cron: 0,30 * * * *":             {Cron: "0,30 * * * *", Zone: "UTC", Missed: message.MissedLatest},
-		`{ cron: "${CRON}", zone: "${ZONE}" }`: {Cron: "*/5 * * * *", Zone: "Asia/Tokyo", Missed: message.MissedLatest},
+		`{ cron: "@daily", missed: latest }`:                      {Cron: "@daily", Zone: "UTC", Missed: message.MissedLatest},
+		`{ cron: 0 2 * * *, missed: latest }`:                     {Cron: "0 2 * * *", Zone: "UTC", Missed: message.MissedLatest},
+		"\n    cron: 0,30 * * * *\n    missed: latest":            {Cron: "0,30 * * * *", Zone: "UTC", Missed: message.MissedLatest},
+		`{ cron: "${CRON}", zone: "${ZONE}", missed: latest }`:    {Cron: "*/5 * * * *", Zone: "Asia/Tokyo", Missed: message.MissedLatest},
 	} {
 		l, err := loadWithSchedule(text)
 		if err != nil {
@@ -37,6 +38,8 @@ func TestSchedule_ErrorsNameTheLineAndTheFix(t *testing.T) {
 		``:                                  {"line 4", "cron:"},
 		`{ zone: UTC }`:                     {"line 4", "cron:"},
 		`"0 2 * * *"`:                       {"line 4", "mapping", "cron:"},
+		`{ cron: "@daily" }`:                {"line 4", "missed: all", "missed: latest"},
+		`{ cron: "@daily", missed: }`:       {"line 4", "missed: all", "missed: latest"},
 		`{ cron: "" }`:                      {"line 4", "0 2 1 * *"},
 		`{ cron: "0 0 30 2 *" }`:            {"line 4", "never"},
 		`{ cron: */15 * * * * }`:            {"L4", "quotes"},
@@ -54,5 +57,51 @@ func TestSchedule_ErrorsNameTheLineAndTheFix(t *testing.T) {
 				t.Errorf("%q: %v, want an error that names %q", text, err, part)
 			}
 		}
+	}
+}
+
+const monthly = `schedule: { cron: "@monthly", zone: Europe/Berlin, missed: all }`
+
+// Midnight on 1 February in Berlin.
+var february = handler.Call{Task: "a", Payload: []byte(`{"due":"2027-01-31T23:00:00Z"}`)}
+
+func declare(t *testing.T, fields string) Declared {
+	t.Helper()
+	declared, errs := parse(strings.NewReader("- {type: t, idempotency: {honoured: true}, "+fields+"}"), func(string) string { return "" })
+	if len(errs) > 0 {
+		t.Fatal(errs)
+	}
+	return declared[0]
+}
+
+func TestDue_IsInTheSchedulesZone(t *testing.T) {
+	d := declare(t, monthly+`, request: {url: "http://h/{{ .due[:7] }}", json: "[.due, .payload.due]"}, limits: {exclusive: ".due[:10]"}, labels: {month: ".due[:7]"}`)
+	r, err := d.Requests[0].Render(t.Context(), february)
+	if err != nil || r.URL != "http://h/2027-02" || r.Body != `["2027-02-01T00:00:00+01:00","2027-01-31T23:00:00Z"]` {
+		t.Errorf("got the request %+v, %v", r, err)
+	}
+	if key, err := d.Exclusive(t.Context(), february); key != "2027-02-01" || err != nil {
+		t.Errorf("got the exclusive key %q, %v", key, err)
+	}
+	if labels, err := d.Labels(t.Context(), february.Payload); labels["month"] != "2027-02" || err != nil {
+		t.Errorf("got the labels %v, %v", labels, err)
+	}
+	if r, err := d.Requests[0].Render(t.Context(), handler.Call{Task: "a", Payload: []byte(`{}`)}); err == nil {
+		t.Errorf("a payload without a time gave %+v", r)
+	}
+}
+
+func TestDue_IsNoPartOfAnInputThatDoesNotNameIt(t *testing.T) {
+	r, err := declare(t, monthly+`, request: {url: "http://h", json: "[keys, .payload.due]"}`).Requests[0].Render(t.Context(), february)
+	if err != nil || strings.Contains(r.Body, `"due"`) {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
+
+func TestDue_RequiresASchedule(t *testing.T) {
+	const call = `idempotency: {honoured: true}, request: {url: "http://h", json: .due}`
+	_, err := Load("handlers.yaml", strings.NewReader("- {type: a, "+call+", "+monthly+"}\n- {type: b, "+call+"}"), Options{})
+	if err == nil || !strings.Contains(err.Error(), "line 2: .due") || strings.Contains(err.Error(), "line 1") {
+		t.Errorf("got %v, want an error for the second handler only", err)
 	}
 }

@@ -122,12 +122,13 @@ func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile 
 	case err != nil:
 		p.errorf(line, "%v, in: %s", err, source)
 	default:
-		p.checkInputs(line, source, inputs, e)
+		p.checkInputs(line, source, p.withDue(inputs), e)
 		p.warnOfLineBreaks(line, source)
 	}
 	if e != nil {
 		p.exprs = append(p.exprs, e)
 		p.noteMessageFields(e)
+		p.noteDue(e)
 	}
 	return e
 }

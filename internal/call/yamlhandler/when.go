@@ -95,6 +95,9 @@ func (d Request) runs(ctx context.Context, in input) (bool, error) {
 	for _, name := range d.messageFields {
 		stable[name] = in[name]
 	}
+	if d.dueZone != nil {
+		stable["due"] = in["due"]
+	}
 	runs, err := holds(ctx, d.when, stable)
 	if err != nil {
 		return false, fmt.Errorf("when: %w", err)

@@ -44,11 +44,20 @@ func Parse(expression, zone string) (Times, error) {
 	if err != nil {
 		return Times{}, err
 	}
-	location, err := time.LoadLocation(zone)
-	if err != nil || zone == "Local" || zone != "" && !zoneName.MatchString(zone) {
-		return Times{}, fmt.Errorf("time zone %.80q is not in the IANA database: use a name such as Europe/Berlin or UTC", zone)
+	location, err := Zone(zone)
+	if err != nil {
+		return Times{}, err
 	}
 	return Times{readings: readings, zone: location}, nil
+}
+
+// Zone returns the zone with an IANA name, or UTC for an empty name. It rejects a name that depends on the machine.
+func Zone(name string) (*time.Location, error) {
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" || name != "" && !zoneName.MatchString(name) {
+		return nil, fmt.Errorf("time zone %.80q is not in the IANA database: use a name such as Europe/Berlin or UTC", name)
+	}
+	return zone, nil
 }
 
 // parseExpression is parseFields, with advice for h if the expression is from another scheduler.

@@ -15,7 +15,7 @@ func TestHandlers_ValidateShowsTheNextTimesAndWarns(t *testing.T) {
 	const file = `- type: report
   request: {url: "http://h/x"}
   idempotency: {honoured: true}
-  schedule: {cron: "30 0 ? * 2-6", zone: Europe/Berlin}`
+  schedule: {cron: "30 0 ? * 2-6", zone: Europe/Berlin, missed: all}`
 	if err := os.WriteFile("handlers.yaml", []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
