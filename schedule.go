@@ -60,8 +60,10 @@ const (
 // [Occurrence.Local], because with time.Now a late task would bill the wrong one.
 //
 // expression has five fields, or is a name such as "@daily". zone is an IANA name, or empty for UTC. A fixed time that
-// daylight saving skips or repeats runs once. A starting worker logs the next three times, and warns of an expression
-// that means other days in Azure Functions or Quartz.
+// daylight saving skips or repeats runs once. A starting worker logs the next three times.
+//
+// "0 9 * * MON#1" is the first Monday of each month, and "0 9 L * *" its last day. An expression that restricts both day
+// fields, or has ? beside a numeric weekday, is rejected, because schedulers read it differently.
 //
 // A time waits up to 24 hours for the previous occurrence to end, and a failed task does not stop the schedule. Only a
 // running worker starts a task, so do not scale to zero. missed decides which times run after a gap, but none starts
@@ -74,8 +76,8 @@ const (
 // docs/reference/schedules.md.
 func WithSchedule(expression, zone string, missed Missed) Option {
 	return func(o *options) {
-		o.task.schedule = &message.Schedule{Cron: expression, Zone: cmp.Or(zone, "UTC"), Missed: string(missed)}
-		_, err := cron.Parse(expression, "")
+		o.task.schedule = new(message.NewSchedule(expression, zone, string(missed)))
+		err := cron.Check(expression, cron.Go)
 		o.require(err == nil, "WithSchedule: %w", err)
 		o.task.zone, err = cron.Zone(zone)
 		o.require(err == nil, "WithSchedule: %w", err)

@@ -27,7 +27,7 @@ func (d *documents) scheduleWritten(id string, text []byte) {
 	if jsonv2.Unmarshal(text, &item) != nil {
 		return
 	}
-	times, err := cron.Parse(item.Cron, item.Zone)
+	times, err := cron.Parse(item.Expression(), item.Zone)
 	if err != nil {
 		return
 	}

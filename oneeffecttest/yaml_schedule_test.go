@@ -1,8 +1,10 @@
 package oneeffecttest
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,30 +37,35 @@ func TestYAMLSchedule_CallsOnceAtEachTime(t *testing.T) {
 }
 
 // In Berlin, 00:30 on Monday 3 January 2000 is still Sunday in UTC.
-func TestYAMLSchedule_AdviceSelectsTheFirstMonday(t *testing.T) {
+func TestYAMLSchedule_AdviceSelectsTheDaysOfEachScheduler(t *testing.T) {
 	t.Parallel()
-	warning, err := cron.Review("30 0 1-7 * MON", "Europe/Berlin", cron.YAML)
-	advice := regexp.MustCompile(`write (".*?").*(when: '.*')`).FindStringSubmatch(warning)
-	if err != nil || advice == nil {
-		t.Fatalf("got %q, %v; want an expression and a condition", warning, err)
+	rejection := fmt.Sprint(cron.Check("30 0 1-7 * MON", cron.YAML))
+	advice := regexp.MustCompile(`write (".*?").*write (".*?").*(when: '.*')`).FindStringSubmatch(rejection)
+	if advice == nil {
+		t.Fatalf("got %q, want two expressions and a condition", rejection)
 	}
 	cfg := onQueue
 	cfg.HandlersYAML = []byte(`
-- type: invoice
+- type: both
   schedule: { cron: ` + advice[1] + `, zone: Europe/Berlin, missed: all }
+  request: { url: "https://invoices.example/", json: '"both " + .due[5:10]' }
+  idempotency: { honoured: true }
+- type: either
+  schedule: { cron: ` + advice[2] + `, zone: Europe/Berlin, missed: all }
   steps:
     - name: send
-      ` + advice[2] + `
-      request: { url: "https://invoices.example/", json: .payload.due }
+      ` + advice[3] + `
+      request: { url: "https://invoices.example/", json: '.due[8:10]' }
       idempotency: { honoured: true }
 `)
 	Run(t, Options{Config: cfg, Downstream: &FakeAPI{}, Schedules: true}, func(t *testing.T, s *System) {
 		s.Advance(12 * day)
-		if calls := s.Calls(); len(calls) != 1 || calls[0].Body != `"2000-01-02T23:30:00Z"` {
-			t.Errorf("calls = %+v, want only that of the first Monday", calls)
+		var got []string
+		for _, c := range s.Calls() {
+			got = append(got, strings.Trim(c.Body, `"`))
 		}
-		if got := s.Results(); len(got) != 6 || slices.ContainsFunc(got, func(r Result) bool { return r.Status != Completed }) {
-			t.Errorf("results = %+v, want completed tasks from 2 to 7 January", got)
+		if slices.Sort(got); !slices.Equal(got, []string{"02", "03", "04", "05", "06", "07", "10", "both 01-03"}) {
+			t.Errorf("calls = %q, want the first Monday for both, and days 2 to 7 and the second Monday for either", got)
 		}
 	})
 }

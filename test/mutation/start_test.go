@@ -53,6 +53,11 @@ var startMutants = []mutant{
 		"../test/library.TestSchedule_LosesNoTimeOfBothExpressionsInARollback",
 	},
 	{
+		"T5", "a rewrite with the same times skips the missed ones", "core/schedule/item.go",
+		`!own.Equal(times)`, `!own.Equal(times) || o.Cron != i.Cron`,
+		"../test/library.TestSchedule_RewriteWithTheSameTimesIsNoChange",
+	},
+	{
 		"T6", "another consumer takes a live schedule", "core/schedule/runner.go",
 		`return o.Consumer == r.item.Consumer`, `return o.Consumer == r.item.Consumer && o == r.Own`,
 		"../test/library.TestSchedule_BelongsToOneConsumer",

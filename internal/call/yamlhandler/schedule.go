@@ -39,13 +39,10 @@ func (p *parser) schedule(item *yaml.Node, e *scheduleEntry) *message.Schedule {
 		p.errorf(e.Cron.line, "inside { }, a comma ends a value: %s", quoteCron)
 		return nil
 	}
-	s := &message.Schedule{Cron: e.Cron.value, Zone: cmp.Or(e.Zone.value, "UTC"), Missed: e.Missed.value}
+	s := new(message.NewSchedule(e.Cron.value, e.Zone.value, e.Missed.value))
 	// The expression and the zone are parsed apart, so that each error has its own line.
-	warning, err := cron.Review(s.Cron, s.Zone, cron.YAML)
-	if err != nil {
+	if err := cron.Check(e.Cron.value, cron.YAML); err != nil {
 		p.errorf(e.Cron.line, "%v", err)
-	} else if warning != "" {
-		p.warnf(e.Cron.line, "%s", warning)
 	}
 	zone, err := cron.Zone(s.Zone)
 	if p.zone = cmp.Or(zone, time.UTC); err != nil {

@@ -2,7 +2,7 @@
 //
 // A library parses the expression and finds the next matching reading of a clock that is never set forward or back. This
 // package turns that reading into an instant, because no library follows the rules of [Times.Next] for daylight saving.
-// [Review] recognises the expressions of other schedulers, and advises how to get the days that they mean.
+// [Check] rejects an expression that means different days in different schedulers, and advises how to get each meaning.
 package cron
 
 import (
@@ -16,17 +16,23 @@ import (
 )
 
 const (
-	everyHour = 1<<24 - 1
-	// longestWait is the number of years from 29 February 2096 to the next one.
-	longestWait = 8
+	everyMinute = 1<<60 - 1
+	everyHour   = 1<<24 - 1
+	everyDay    = 1<<32 - 2
+	// longestWait is the most years between two fifth Mondays of February.
+	longestWait = 40
 	syntax      = `write minute, hour, day of month, month and day of week, such as "0 2 1 * *", or @hourly, @daily, @weekly, @monthly or @yearly`
 )
 
-// With DowOrDom, a day matches if either of two restricted day fields does, as in a crontab.
-var parser = gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor | gocron.DowOrDom).
+// With DowOrDom, a day matches if either of two restricted day fields does. Only a stored expression has two.
+var parser = gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor | gocron.DowOrDom |
+	gocron.DomL | gocron.DowNth | gocron.DowLast).
 	WithMaxSearchYears(longestWait)
 
 var rangeOrStep = regexp.MustCompile(`-|/\d+`)
+
+// lastWeekday matches a weekday field's FRIL or 5L, which the library writes with #L.
+var lastWeekday = regexp.MustCompile(`(?i)\b(\d|SUN|MON|TUE|WED|THU|FRI|SAT)L\b`)
 
 // zoneName excludes what only some machines have in their directory of zones, such as localtime and right/UTC.
 var zoneName = regexp.MustCompile(`^[A-Z][\w+-]*(/[A-Z][\w+-]*)*$`)
@@ -39,8 +45,9 @@ type Times struct {
 
 // Parse parses five fields, or a descriptor such as @daily. zone is an IANA name, or empty for UTC.
 // It rejects an expression that never matches, and whatever depends on a worker's machine or start time.
+// It accepts the ambiguous expressions that [Check] rejects, because a stored schedule may have one.
 func Parse(expression, zone string) (Times, error) {
-	readings, err := parseExpression(expression, handler{})
+	readings, err := parseExpression(expression)
 	if err != nil {
 		return Times{}, err
 	}
@@ -60,27 +67,18 @@ func Zone(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// parseExpression is parseFields, with advice for h if the expression is from another scheduler.
-func parseExpression(expression string, h handler) (*gocron.SpecSchedule, error) {
+func parseExpression(expression string) (*gocron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, fmt.Errorf("cron expression %.80q contains a time zone: remove it, and set the schedule's zone instead", expression)
 	}
-	readings, err := parseFields(expression)
-	if err == nil || len(expression) > gocron.MaxSpecLength {
-		return readings, err
-	}
-	fields := strings.Fields(expression)
-	t := translate(fields)
-	if t.cause == "" || len(fields) == fieldCount && t.otherwise != "" { // what only causes a warning has not caused the error
-		return nil, err
-	}
-	return nil, fmt.Errorf("cron expression %.80q %s: %s", expression, t.cause, t.advice(h))
+	return parseFields(expression)
 }
 
 func parseFields(expression string) (*gocron.SpecSchedule, error) {
-	parsed, err := parser.Parse(strings.TrimSpace(expression))
+	text := lastWeekday.ReplaceAllString(strings.TrimSpace(expression), "${1}#L")
+	parsed, err := parser.Parse(text)
 	if err == nil { // the library does not check the ends of a range that wraps, such as the hours 25-3, so list them
-		_, err = parser.Parse(rangeOrStep.ReplaceAllString(strings.TrimSpace(expression), ","))
+		_, err = parser.Parse(rangeOrStep.ReplaceAllString(text, ","))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cron expression %.80q is invalid: %w; %s", expression, err, syntax)

@@ -39,7 +39,10 @@ func TestParse_Rejects(t *testing.T) {
 		{"0 25-3 * * *", "", "25"},
 		{"0 0 28-0/2 * *", "", "(0)"},
 		{"0 0 * * MONDAY", "", "MONDAY"},
-		{"0 0 L * *", "", "invalid"},
+		{"0 0 LW * *", "", "invalid"},
+		{"0 0 * * L", "", "invalid"},
+		{"0 0 * * MON#6", "", "invalid"},
+		{"0 0 L-30 FEB *", "", "never"},
 		{"H * * * *", "", "invalid"},
 		{"@reboot", "", "@daily"},
 		{"@every 1h", "", "@hourly"},
@@ -73,6 +76,10 @@ func TestNext_Examples(t *testing.T) {
 		{"steps and a range that wraps", "0-59/45 23-1/2 */1 * *", "", "2027-01-04T09:00Z 2027-01-04T23:00Z 2027-01-04T23:45Z 2027-01-05T01:00Z"},
 		{"Sunday as 7", "0 0 * * 7", "UTC", "2027-01-04T09:00Z 2027-01-10T00:00Z"},
 		{"either day field", "0 0 13 * FRI", "", "2027-01-04T09:00Z 2027-01-08T00:00Z 2027-01-13T00:00Z 2027-01-15T00:00Z"},
+		{"first Monday", "0 9 * * MON#1", "", "2027-01-04T09:00Z 2027-02-01T09:00Z 2027-03-01T09:00Z 2027-04-05T09:00Z"},
+		{"last Friday", "0 9 * JAN,JUL 5L", "", "2027-01-04T09:00Z 2027-01-29T09:00Z 2027-07-30T09:00Z"},
+		{"last day", "0 0 L * *", "Europe/Berlin", "2028-01-04T09:00Z 2028-01-31T00:00+01:00 2028-02-29T00:00+01:00 2028-03-31T00:00+02:00"},
+		{"fifth Monday of February", "0 0 * FEB MON#5", "", "2045-01-01T00:00Z 2072-02-29T00:00Z 2112-02-29T00:00Z"},
 		{"leap day", "0 0 29 2 *", "Europe/Berlin", "2093-01-01T00:00Z 2096-02-29T00:00+01:00 2104-02-29T00:00+01:00"},
 		{"end of a leap year", "0 12 * * *", "Europe/Berlin", "2040-12-30T12:00+01:00 2040-12-31T12:00+01:00 2041-01-01T12:00+01:00"},
 		{"skipped", "30 2 * * *", "Europe/Berlin", "2027-03-27T02:30+01:00 2027-03-28T03:00+02:00 2027-03-29T02:30+02:00"},
@@ -175,7 +182,7 @@ func TestNext_AgreesWithScan(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, expression := range []string{"0 2 1 * *", "*/15 22-2 ? NOV-FEB 5-7", "0 0 29 2 *", "@daily", "@every 1s", "TZ=UTC"} {
+	for _, expression := range []string{"0 2 1 * *", "*/15 22-2 ? NOV-FEB 5-7", "0 0 29 2 *", "0 0 L-3 * FRI#5,1L", "@daily", "@every 1s", "TZ=UTC"} {
 		f.Add(expression, "Australia/Lord_Howe", uint32(1_800_000_000))
 	}
 	f.Fuzz(func(t *testing.T, expression, zone string, seconds uint32) {
@@ -189,4 +196,26 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q in %q: Next(%v) = %v, which is not later or not the next from just before it", expression, zone, after, next)
 		}
 	})
+}
+
+func TestEqual_ComparesTheTimes(t *testing.T) {
+	for _, c := range []struct {
+		a, b, zone string // zone is that of b
+		want       bool
+	}{
+		{"@daily", "0 0 1-31 * *", "Europe/Paris", true},
+		{"0 9 ? * 1-5", "0 9 * * MON-FRI", "Europe/Berlin", true},
+		{"0 9 * * 5L", "0 9 * * fri#L", "Europe/Berlin", true},
+		{"0 9 L JAN *", "0 9 31 1 *", "Europe/Berlin", true},
+		{"0 9 L FEB *", "0 9 28 2 *", "Europe/Berlin", false},
+		{"0 9 * * MON#4", "0 9 * * MONL", "Europe/Berlin", false},
+		{"0 9 1-7 * MON", "0 9 * * MON#1", "Europe/Berlin", false},
+		{"@daily", "1 0 * * *", "Europe/Berlin", false},
+		{"@daily", "0 1 * * *", "Europe/Berlin", false},
+		{"@daily", "@daily", "Africa/Lagos", false},
+	} {
+		if got := parse(t, c.a, "Europe/Berlin").Equal(parse(t, c.b, c.zone)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
 }

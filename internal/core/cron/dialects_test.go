@@ -17,55 +17,50 @@ import (
 	"oneeffect/test/support/prose"
 )
 
-// review returns the warning or the error for an expression, after a word that tells which.
-func review(expression, zone string, in cron.Language) string {
-	warning, err := cron.Review(expression, zone, in)
-	switch {
-	case err != nil:
-		return "error: " + err.Error()
-	case warning != "":
-		return "warning: " + warning
+// rejection returns the error for an expression, or "".
+func rejection(expression string, in cron.Language) string {
+	if err := cron.Check(expression, in); err != nil {
+		return err.Error()
 	}
 	return ""
 }
 
-func TestReview_NamesTheCause(t *testing.T) {
+func TestCheck_NamesTheCause(t *testing.T) {
 	for expression, want := range map[string]string{
-		"0 9 1-7 * Mon":        "warning & both day fields & Azure Functions & MissedAll & UTC",
-		"0 9 */2 * 1":          "warning & both day fields",
-		"0 9 1-31 * 1":         "warning & both day fields",
-		"0 7 ? * 2-6":          "warning & Quartz & MON-FRI & TUE-SAT",
-		"0 7 ? * 0-4":          `warning & "0 7 * * SUN-THU"`,
-		"0 0 9 * * *":          `error & first & seconds & Azure Functions & both day fields & "0 9 * * *"`,
-		"0 0 9 1-7 * Mon":      "error & first & seconds & Azure Functions & both day fields",
-		"0 9 * * ? *":          "error & last & year",
-		"0 9 * * * 2027":       "error & last & year",
-		"0 0 9 * * ? *":        "error & first & last & year",
-		"0 9 ? * 2#1":          "error & Quartz & Monday",
-		"0 9 LW * ?":           `error & "0 9 * * *" & Due`,
-		"0 9 ? * MON#1,FRI#3":  `error & "0 9 * * *" & Due`,
-		"61 9 1-7 * Mon":       "error & 61 & maximum",
-		"0 9 1-7 * Moon":       "error & Moon & @daily",
-		"0 9 * * * /bin/clean": "error & found 6 & @daily",
+		"0 9 1-7 * Mon":        `both day fields & Azure Functions & Hangfire & "0 9 * * MON#1" & Kubernetes & either & MissedAll & Local`,
+		"0 9 */2 * 1":          "both day fields & starts with *",
+		"0 9 1-31 * 1":         `both day fields & "0 9 * * MON"`,
+		"0 9 L * FRI#4":        `both day fields & "0 9 L * *" & Local`,
+		"0 9 1-7 * FRI-MON":    "both day fields & MON-FRI",
+		"0 9 13 * 1/2":         "both day fields & 1/2 & include Sunday",
+		"0 7 ? * 2-6":          "Quartz & MON-FRI & Hangfire & Kubernetes & TUE-SAT",
+		"0 0 9 ? * 1-5":        "seconds & Quartz & SUN-THU & Hangfire & MON-FRI",
+		"0 7 ? * 0-4":          `"0 7 * * SUN-THU"`,
+		"0 0 9 * * *":          `first & seconds & "0 9 * * *"`,
+		"0 0 22-2 * * *":       "seconds & Azure Functions & 2-22",
+		"0 0 9 1-7 * Mon":      `first & seconds & both day fields & "0 9 * * MON#1"`,
+		"0 9 * * ? *":          "last & year",
+		"0 9 * * * 2027":       "last & year",
+		"0 0 9 * * ? *":        "first & last & year",
+		"0 9 ? * 2#1":          "Quartz & MON#1 & TUE#1",
+		"0 9 LW * ?":           `"0 9 * * *" & Local`,
+		"61 9 1-7 * Mon":       "61 & maximum",
+		"0 9 1-7 * Moon":       "Moon & @daily",
+		"0 9 * * * /bin/clean": "found 6 & @daily",
+		"TZ=UTC 0 9 * * *":     "zone",
 	} {
-		if got := review(expression, "", cron.Go); !prose.Names(got, want) {
+		if got := rejection(expression, cron.Go); !prose.Names(got, want) {
 			t.Errorf("%q: got %q, want it to name %s", expression, got, want)
 		}
 	}
 }
 
-func TestReview_AcceptsWhatMeansTheSameEverywhere(t *testing.T) {
-	for _, expression := range []string{"@weekly", "0 9 * * 1-5", "0 9 1-7 * *", "0 9 ? JUL MON-WED", "0 9 1 * ?", "0 9 */1 * 1", "0 9 ? * */2"} {
-		if got := review(expression, "", cron.Go); got != "" {
-			t.Errorf("%q: %s", expression, got)
-		}
-	}
-}
-
-func TestReview_SendsAYAMLHandlerToGoIfJQCannotTellTheDay(t *testing.T) {
-	for _, expression := range []string{"0 * L * ?", "0 9 LW * ?"} {
-		got := review(expression, "Europe/Berlin", cron.YAML)
-		if !prose.Names(got, "Go") || suggestedJQ.MatchString(got) {
+func TestCheck_AcceptsWhatIsUnambiguous(t *testing.T) {
+	for _, expression := range []string{
+		"@weekly", "0 9 * * 1-5", "0 9 1-7 * *", "0 9 ? JUL MON-WED", "0 9 1 * ?", "0 9 */1 * 1", "0 9 ? * */2", "0 22-2 * * *",
+		"0 9 L * ?", "0 9 L-3 * *", "0 9 * * 1#1", "0 9 ? * MON#1,FRI#3", "0 9 ? * FRIL",
+	} {
+		if got := rejection(expression, cron.Go); got != "" {
 			t.Errorf("%q: %s", expression, got)
 		}
 	}
@@ -73,7 +68,7 @@ func TestReview_SendsAYAMLHandlerToGoIfJQCannotTellTheDay(t *testing.T) {
 
 var (
 	suggestedExpression = regexp.MustCompile(`write ("[^"]+")`)
-	suggestedGo         = regexp.MustCompile(`unless (due\..*?)(\. |$)`)
+	suggestedGo         = regexp.MustCompile(`unless (due\..*)`)
 	suggestedJQ         = regexp.MustCompile(`when: '(.*)'`)
 )
 
@@ -83,46 +78,68 @@ func daysLeft(t time.Time) int {
 
 func on(t time.Time, days ...time.Weekday) bool { return slices.Contains(days, t.Weekday()) }
 
-// meant has the days of expressions in the scheduler that they come from. H stands for the hour.
-var meant = map[string]func(time.Time) bool{
-	"30 H 1-7 * Mon":      func(t time.Time) bool { return t.Day() <= 7 && on(t, time.Monday) },
-	"0 30 H 13 * 5-7":     func(t time.Time) bool { return t.Day() == 13 && on(t, time.Friday, time.Saturday, time.Sunday) },
-	"0 30 H ? * 2-6":      func(t time.Time) bool { return !on(t, time.Saturday, time.Sunday) },
-	"30 H ? * 7,1,wed":    func(t time.Time) bool { return on(t, time.Saturday, time.Sunday, time.Wednesday) },
-	"30 H ? * 2/2 *":      func(t time.Time) bool { return on(t, time.Monday, time.Wednesday, time.Friday) },
-	"30 H L * *":          func(t time.Time) bool { return daysLeft(t) == 0 },
-	"0 30 H L-3 * ? 2028": func(t time.Time) bool { return daysLeft(t) == 3 },
-	"30 H L-27 * ?":       func(t time.Time) bool { return daysLeft(t) == 27 },
-	"30 H ? * 6L":         func(t time.Time) bool { return daysLeft(t) < 7 && on(t, time.Friday) },
-	"30 H * * sun#L":      func(t time.Time) bool { return daysLeft(t) < 7 && on(t, time.Sunday) },
-	"30 H ? * 6#3":        func(t time.Time) bool { return (t.Day()+6)/7 == 3 && on(t, time.Friday) },
-	"30 H * * 1#1":        func(t time.Time) bool { return t.Day() <= 7 && on(t, time.Monday) },
-	"30 H ? * WED#5":      func(t time.Time) bool { return t.Day() > 28 && on(t, time.Wednesday) },
+type days = func(time.Time) bool
+
+// meant has the days of expressions, by a word of the sentence that advises on them. H stands for the hour.
+var meant = map[string]map[string]days{
+	"30 H 1-7 * Mon": {
+		"Azure Functions": func(t time.Time) bool { return t.Day() <= 7 && on(t, time.Monday) },
+		"Kubernetes":      func(t time.Time) bool { return t.Day() <= 7 || on(t, time.Monday) },
+	},
+	"0 30 H 13 * 5-7": {
+		"Hangfire": func(t time.Time) bool { return t.Day() == 13 && on(t, time.Friday, time.Saturday, time.Sunday) },
+		"crontab":  func(t time.Time) bool { return t.Day() == 13 || on(t, time.Friday, time.Saturday, time.Sunday) },
+	},
+	"0 30 H ? * 2-6": {
+		"Quartz":   func(t time.Time) bool { return !on(t, time.Saturday, time.Sunday) },
+		"Hangfire": func(t time.Time) bool { return !on(t, time.Sunday, time.Monday) },
+	},
+	"30 H ? * 6L": {
+		"Quartz":   func(t time.Time) bool { return daysLeft(t) < 7 && on(t, time.Friday) },
+		"Hangfire": func(t time.Time) bool { return daysLeft(t) < 7 && on(t, time.Saturday) },
+	},
+	"30 H 8-14,29-31 * 1,3": {"Hangfire": func(t time.Time) bool {
+		return ((t.Day()+6)/7 == 2 || t.Day() > 28) && on(t, time.Monday, time.Wednesday)
+	}},
+	"30 H L * FRI":        {"Hangfire": func(t time.Time) bool { return daysLeft(t) == 0 && on(t, time.Friday) }},
+	"30 H ? * 7,1,wed":    {"Quartz": func(t time.Time) bool { return on(t, time.Saturday, time.Sunday, time.Wednesday) }},
+	"30 H ? * 2/2 *":      {"Quartz": func(t time.Time) bool { return on(t, time.Monday, time.Wednesday, time.Friday) }},
+	"30 H ? * 6#3,1":      {"Quartz": func(t time.Time) bool { return (t.Day()+6)/7 == 3 && on(t, time.Friday) || on(t, time.Sunday) }},
+	"0 30 H L-3 * ? 2028": {"write": func(t time.Time) bool { return daysLeft(t) == 3 }},
+	"0 30 H L-27 * ?":     {"write": func(t time.Time) bool { return daysLeft(t) == 27 }},
+	"0 30 H * * sun#L":    {"write": func(t time.Time) bool { return daysLeft(t) < 7 && on(t, time.Sunday) }},
+	"0 30 H ? * WED#5":    {"write": func(t time.Time) bool { return t.Day() > 28 && on(t, time.Wednesday) }},
 }
 
 // The suggested expression and check select the days of a leap year that were meant, also where the date in UTC is another.
-func TestReview_AdviceYieldsTheDaysThatWereMeant(t *testing.T) {
-	for form, isMeant := range meant {
-		for _, at := range []struct{ zone, hour string }{{"UTC", "9"}, {"Europe/Berlin", "0"}, {"America/New_York", "23"}, {"America/Santiago", "0"}} {
-			zone, err := time.LoadLocation(at.zone)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var want []string
-			for day := time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() == 2028; day = day.AddDate(0, 0, 1) {
-				if isMeant(day) {
-					want = append(want, day.Format(time.DateOnly))
-				}
-			}
-			for _, in := range []cron.Language{cron.Go, cron.YAML} {
-				advice := review(strings.Replace(form, "H", at.hour, 1), at.zone, in)
-				got := follow(t, advice, zone, in)
-				if len(want) == 0 || !slices.Equal(got, want) {
-					t.Errorf("in %s, after %s\n got %v\nwant %v", zone, advice, got, want)
+func TestCheck_AdviceYieldsTheDaysThatWereMeant(t *testing.T) {
+	for _, at := range []struct{ zone, hour string }{{"UTC", "9"}, {"Europe/Berlin", "0"}, {"America/New_York", "23"}, {"America/Santiago", "0"}} {
+		zone, err := time.LoadLocation(at.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for form, meanings := range meant {
+			for word, isMeant := range meanings {
+				for _, in := range []cron.Language{cron.Go, cron.YAML} {
+					sentences := strings.Split(rejection(strings.Replace(form, "H", at.hour, 1), in), ". ")
+					advice := sentences[max(slices.IndexFunc(sentences, func(s string) bool { return strings.Contains(s, word) }), 0)]
+					got, want := follow(t, advice, zone, in), datesOf2028(isMeant)
+					if len(want) == 0 || !slices.Equal(got, want) {
+						t.Errorf("%s in %s, after %s\n got %v\nwant %v", form, zone, advice, got, want)
+					}
 				}
 			}
 		}
 	}
+}
+
+func datesOf2028(selected days) (dates []string) {
+	for day := time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() == 2028; day = day.AddDate(0, 0, 1) {
+		if selected(day) {
+			dates = append(dates, day.Format(time.DateOnly))
+		}
+	}
+	return dates
 }
 
 // follow returns the local dates in 2028 on which a handler that follows the advice does its work.
@@ -133,7 +150,7 @@ func follow(t *testing.T, advice string, zone *time.Location, in cron.Language) 
 		t.Fatalf("no expression in %q", advice)
 	}
 	expression := strings.Trim(quoted[1], `"`)
-	if again := review(expression, zone.String(), in); again != "" {
+	if again := rejection(expression, in); again != "" {
 		t.Fatalf("after %s\n%s", advice, again)
 	}
 	times, passes := parse(t, expression, zone.String()), suggestedCheck(t, advice, zone, in)
@@ -160,7 +177,7 @@ func suggestedCheck(t *testing.T, advice string, zone *time.Location, in cron.La
 			t.Fatalf("%s: %v", advice, err)
 		}
 		return func(due time.Time) bool {
-			result, err := condition.Eval(t.Context(), map[string]any{"payload": map[string]any{"due": due.Format(time.RFC3339)}})
+			result, err := condition.Eval(t.Context(), map[string]any{"due": due.In(zone).Format(time.RFC3339)})
 			if err != nil {
 				t.Fatalf("%s: %v", advice, err)
 			}
@@ -186,39 +203,38 @@ func evaluate(e ast.Expr, due time.Time) reflect.Value {
 		}
 		return evaluate(e.X, due).MethodByName(e.Sel.Name)
 	case *ast.CallExpr:
-		var arguments []reflect.Value
-		for _, argument := range e.Args {
-			arguments = append(arguments, evaluate(argument, due))
+		if len(e.Args) == 2 { // slices.Contains
+			list, _ := e.Args[0].(*ast.CompositeLit)
+			return reflect.ValueOf(slices.ContainsFunc(list.Elts, func(item ast.Expr) bool { return evaluate(item, due).Equal(evaluate(e.Args[1], due)) }))
 		}
-		return evaluate(e.Fun, due).Call(arguments)[0]
+		return evaluate(e.Fun, due).Call(nil)[0]
 	case *ast.BinaryExpr:
 		x, y := evaluate(e.X, due), evaluate(e.Y, due)
 		switch e.Op {
 		case token.LOR:
 			return reflect.ValueOf(x.Bool() || y.Bool())
-		case token.EQL, token.NEQ:
-			return reflect.ValueOf(x.Equal(y) == (e.Op == token.EQL))
+		case token.EQL:
+			return reflect.ValueOf(x.Equal(y))
 		}
 	}
 	panic("unsupported Go")
 }
 
-// Review rejects what Parse rejects, and suggests only expressions that need no further advice.
-func FuzzReview(f *testing.F) {
+// Check rejects what Parse rejects, and suggests only expressions that it accepts.
+func FuzzCheck(f *testing.F) {
 	for form := range meant {
 		f.Add(strings.Replace(form, "H", "9", 1))
 	}
 	f.Add("0 9 ? * 9L")
 	f.Add("0 9 30 2 ,MON,")
 	f.Fuzz(func(t *testing.T, expression string) {
-		advice := review(expression, "Europe/Berlin", cron.YAML)
-		_, err := cron.Parse(expression, "")
-		if strings.HasPrefix(advice, "error") != (err != nil) {
-			t.Errorf("%q: Parse returns %v, and Review %s", expression, err, advice)
+		advice := rejection(expression, cron.YAML)
+		if _, err := cron.Parse(expression, ""); err != nil && advice == "" {
+			t.Errorf("%q: Check accepts it, and Parse returns %v", expression, err)
 		}
-		quoted := suggestedExpression.FindStringSubmatch(advice)
-		if quoted != nil && !strings.Contains(expression, "write") && !strings.Contains(quoted[1], `\`) {
-			if again := review(strings.Trim(quoted[1], `"`), "", cron.Go); again != "" {
+		for _, quoted := range suggestedExpression.FindAllStringSubmatch(advice, -1) {
+			again := rejection(strings.Trim(quoted[1], `"`), cron.Go)
+			if again != "" && !strings.Contains(expression, "write") && !strings.Contains(quoted[1], `\`) {
 				t.Errorf("after %s\n%s", advice, again)
 			}
 		}

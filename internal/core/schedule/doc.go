@@ -16,6 +16,7 @@
 //	    No time starts more than MaxLate late. Every other time that passes is counted as skipped.
 //	T5  All workers of the item's consumer follow the item's expression. The live one that started last
 //	    replaces it with its own. No time runs that passed before that worker started, or while it yielded.
+//	    An expression with the same times is no change. The stored cron is one that release 0.8.0 parses.
 //	T6  Another consumer takes the item only if no live worker of the item's consumer has the schedule.
 //	T7  A missed time is skipped if it has started under another name: that of a schedule of the same consumer,
 //	    expression and zone, which this worker lacks, and which came in this one's place after this one's last time.

@@ -107,7 +107,7 @@ func (i Item) adopt(o Owner, times cron.Times, from, now time.Time) Item {
 	if o.Consumer != i.Consumer && i.Last.Unrecorded() { // its task may have started, under an id that o would not derive
 		i = i.abandon(now)
 	}
-	if o.Cron != i.Cron || o.Zone != i.Zone {
+	if own, err := cron.Parse(o.Expression(), o.Zone); err != nil || !own.Equal(times) {
 		for t := range i.Passed(times, from) {
 			i.skip(t, now)
 		}

@@ -27,7 +27,7 @@ func CheckKey(taskType, key string, s message.Schedule) (scheduled bool, _ error
 	if !exact {
 		return false, fmt.Errorf("the key of a scheduled time has the form %q, in UTC: write it so, or that time would run twice", taskType+"@2027-02-01T01:00:00Z")
 	}
-	times, err := cron.Parse(s.Cron, s.Zone)
+	times, err := cron.Parse(s.Expression(), s.Zone)
 	if err != nil {
 		return false, err
 	}

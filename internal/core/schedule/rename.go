@@ -99,7 +99,7 @@ func (r *Runner) alike(deployments []Deployment) (types []string) {
 		_, together := d.Schedules[r.Type]
 		for other, s := range d.Schedules {
 			_, own := r.Schedules[other]
-			if !together && !own && s.Cron == r.item.Cron && s.Zone == r.item.Zone && !slices.Contains(types, other) {
+			if !together && !own && s.Expression() == r.item.Expression() && s.Zone == r.item.Zone && !slices.Contains(types, other) {
 				types = append(types, other)
 			}
 		}

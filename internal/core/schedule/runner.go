@@ -145,7 +145,7 @@ func (r *Runner) replace(ctx context.Context, next Item) (time.Duration, error) 
 	if err != nil {
 		return 0, err
 	}
-	r.Log.LogAttrs(ctx, slog.LevelInfo, "schedule set", slog.String("cron", next.Cron), slog.String("zone", next.Zone),
+	r.Log.LogAttrs(ctx, slog.LevelInfo, "schedule set", slog.String("cron", next.Expression()), slog.String("zone", next.Zone),
 		slog.String("missed", next.Missed), slog.Time("next", r.times.Next(next.Through)))
 	return r.advance(ctx)
 }
@@ -252,7 +252,7 @@ func (r *Runner) warnSkipped(ctx context.Context, count int, why string) {
 // use makes the result of a read or write the current item.
 func (r *Runner) use(s Stored, err error) error {
 	if err == nil && s.ETag != "" && s.Schedule != r.item.Schedule {
-		r.times, err = cron.Parse(s.Cron, s.Zone)
+		r.times, err = cron.Parse(s.Expression(), s.Zone)
 	}
 	if r.item = s; err != nil {
 		r.item = Stored{}

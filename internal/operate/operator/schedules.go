@@ -188,7 +188,7 @@ func (o *Operator) readSchedule(ctx context.Context, store schedule.Store, s *sc
 	if s.item.ETag == "" { // no time that passes before a worker creates the item runs
 		s.item.Item = schedule.Item{Owner: s.own, Through: s.item.Now}
 	}
-	s.times, err = cron.Parse(s.item.Cron, s.item.Zone)
+	s.times, err = cron.Parse(s.item.Expression(), s.item.Zone)
 	if err == nil {
 		s.live, err = store.Live(ctx, s.taskType)
 	}
@@ -256,7 +256,7 @@ func (o *Operator) renamedTasks(ctx context.Context, item schedule.Stored) (task
 func (s *scheduleState) view() ScheduleView {
 	item := s.item
 	v := ScheduleView{
-		Type: s.taskType, Cron: item.Cron, Zone: item.Zone, Policy: item.Missed,
+		Type: s.taskType, Cron: item.Expression(), Zone: item.Zone, Policy: item.Missed,
 		Next: s.times.Next(message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun, Renamed: s.renamed,
 	}
 	if last := item.Last; !last.Due.IsZero() {

@@ -77,22 +77,17 @@ func (s *Service) warnOfDefaultAttempts() {
 	}
 }
 
-// logSchedules logs the next times of each schedule that the worker runs, and the warning about its expression.
-// loadYAML has logged that of a YAML handler.
+// logSchedules logs the next times of each schedule that the worker runs.
 func (s *Service) logSchedules(handlers map[string]*handler.Handler) {
 	schedules := s.cfg.schedules(handlers)
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
 		own, log := schedules[name], s.deps.Log.With(slog.String("type", name))
-		times, err := cron.Parse(own.Cron, own.Zone)
+		times, err := cron.Parse(own.Expression(), own.Zone)
 		if err != nil {
 			continue // its runner reports that
 		}
-		log.LogAttrs(context.Background(), slog.LevelInfo, "schedule loaded", slog.String("cron", own.Cron), slog.String("zone", own.Zone),
+		log.LogAttrs(context.Background(), slog.LevelInfo, "schedule loaded", slog.String("cron", own.Expression()), slog.String("zone", own.Zone),
 			slog.String("upcoming", times.Upcoming(time.Now()).String()))
-		warning, _ := cron.Review(own.Cron, own.Zone, cron.Go) // the expression is valid
-		if warning != "" && !slices.Contains(s.yaml.Handlers, handlers[name]) {
-			log.LogAttrs(context.Background(), slog.LevelWarn, "schedule has a likely error", slog.String("warning", warning))
-		}
 	}
 }
 

@@ -61,7 +61,7 @@ For each schedule, the command prints the next three times in the schedule's zon
 			for _, h := range loaded.Handlers {
 				report.Types = append(report.Types, h.Type)
 				if h.Schedule != nil {
-					times, _ := cron.Parse(h.Schedule.Cron, h.Schedule.Zone) // Load has validated it
+					times, _ := cron.Parse(h.Schedule.Expression(), h.Schedule.Zone) // Load has validated it
 					report.Upcoming[h.Type] = times.Upcoming(time.Now())
 					schedules = append(schedules, []string{fmt.Sprintf("next times of %s: %s", plain(h.Type), report.Upcoming[h.Type])})
 				}
