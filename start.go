@@ -22,11 +22,14 @@ type Start struct {
 	// you have renamed the handler, set it to the old name, so that a repeat is not a second task.
 	MessageType string
 	Payload     any // encoded with encoding/json; it must fit into one message
+	// Again allows a start of a scheduled handler whose [Occurrence] has a time that may already have had an effect, under
+	// another key than that time's. Every step and child then runs again.
+	Again bool
 }
 
 // ErrStartRejected is wrapped by the errors of [Worker.Start] that a retry cannot fix: the key belongs to a task with another
-// payload or handler, an argument is invalid, no worker has the handler of a new task, or the source requires sessions
-// or is a subscription without [Config.RetryQueue].
+// payload or handler, an argument is invalid, no worker has the handler of a new task, the task would repeat a scheduled
+// time without [Start.Again], or the source requires sessions or is a subscription without [Config.RetryQueue].
 var ErrStartRejected = errors.New("start rejected")
 
 // Start starts a task on the worker's existing queue, for example from a route of your API, and does not wait for it.
@@ -51,7 +54,7 @@ func (w *Worker) Start(ctx context.Context, s Start) (Ref, error) {
 	if err != nil {
 		return Ref{}, fmt.Errorf("%w: encode the payload of task %q as JSON: %w", ErrStartRejected, s.Key, err)
 	}
-	request := operator.StartRequest{Address: operator.Address{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload}
+	request := operator.StartRequest{Address: operator.Address{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload, Again: s.Again}
 	started, err := w.tasks().Start(ctx, request)
 	if _, rejected := errors.AsType[operator.StartError](err); rejected {
 		err = fmt.Errorf("%w: %w", ErrStartRejected, err)

@@ -38,7 +38,7 @@ func (d *documents) scheduleWritten(id string, text []byte) {
 	if item.Last.Claim != "" && item.Last.Claim != d.schedules[taskType].last.Claim {
 		d.occurrences++
 	}
-	d.schedules[taskType] = scheduleState{last: item.Last, next: times.Next(item.Through)}
+	d.schedules[taskType] = scheduleState{last: item.Last, next: item.Next(times, item.Through)}
 }
 
 func (d *documents) scheduleOf(taskType string) scheduleState {

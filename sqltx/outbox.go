@@ -24,7 +24,7 @@ var outboxTable = table{workersvc.OutboxTable, `create table if not exists oneef
     name            text not null,             -- of the handler or the signal
     task_key        text not null,             -- this and the next two are escaped as in a Go string
     message_type    text not null,
-    idempotency_key text not null,             -- of a signal
+    idempotency_key text not null,             -- of a signal, or again for Start.Again
     payload         text not null,             -- JSON
     traceparent     text not null,
     tracestate      text not null,
@@ -38,6 +38,9 @@ create index if not exists oneeffect_outbox_due_at on oneeffect_outbox (consumer
 `}
 
 const kindStart, kindSignal = "start", "signal"
+
+// startAgain is the idempotency_key of a start with oneeffect.Start.Again. A start has no other use for that column.
+const startAgain = "again"
 
 // row is a start or signal in outboxTable.
 type row struct {

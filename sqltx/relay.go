@@ -156,7 +156,7 @@ func (r *relay) send(ctx context.Context, row row) error {
 	case err != nil:
 		return fmt.Errorf("the keys and the message type must be escaped as in a Go string: correct or delete the row: %w", err)
 	case row.kind == kindStart:
-		_, err := r.worker.Start(ctx, oneeffect.Start{Type: row.name, Key: key, MessageType: messageType, Payload: json.RawMessage(row.payload)})
+		_, err := r.worker.Start(ctx, oneeffect.Start{Type: row.name, Key: key, MessageType: messageType, Payload: json.RawMessage(row.payload), Again: idempotencyKey == startAgain})
 		return err
 	case row.kind == kindSignal:
 		return r.worker.Signal(ctx, oneeffect.Signal{Key: key, MessageType: messageType, Name: row.name, Value: json.RawMessage(row.payload), IdempotencyKey: idempotencyKey})

@@ -44,7 +44,11 @@ func (db *DB) Start(ctx context.Context, tx *sql.Tx, s oneeffect.Start) error {
 	if err := cmp.Or(db.outbox.invalid, err, request.Check(db.outbox.setup)); err != nil {
 		return fmt.Errorf("%w: start task %.100q: %w", oneeffect.ErrStartRejected, s.Key, err)
 	}
-	return db.outbox.insert(ctx, tx, row{id: rand.Text(), kind: kindStart, name: s.Type, key: s.Key, messageType: s.MessageType, payload: string(payload)})
+	r := row{id: rand.Text(), kind: kindStart, name: s.Type, key: s.Key, messageType: s.MessageType, payload: string(payload)}
+	if s.Again {
+		r.idempotencyKey = startAgain
+	}
+	return db.outbox.insert(ctx, tx, r)
 }
 
 // Signal stores s in tx, so that the signal is sent if and only if tx commits. It works like [DB.Start], and a worker

@@ -279,7 +279,7 @@ func TestSchedule_RunRejectsAnInvalidOne(t *testing.T) {
 	}{
 		"61":           {oneeffect.WithSchedule("61 * * * *", "", oneeffect.MissedAll), asDeployed},
 		"30 2":         {oneeffect.WithSchedule("0 0 30 2 *", "", oneeffect.MissedAll), asDeployed},
-		"MON#1":        {oneeffect.WithSchedule("0 9 1-7 * MON", "", oneeffect.MissedAll), asDeployed},
+		"either":       {oneeffect.WithSchedule("0 9 1-7 * MON", "", oneeffect.MissedAll), asDeployed},
 		"TUE-SAT":      {oneeffect.WithSchedule("0 9 ? * 2-6", "", oneeffect.MissedAll), asDeployed},
 		"Europe/Bonn":  {oneeffect.WithSchedule("@daily", "Europe/Bonn", oneeffect.MissedAll), asDeployed},
 		"MissedLatest": {oneeffect.WithSchedule("@daily", "", ""), asDeployed},

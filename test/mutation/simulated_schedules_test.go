@@ -20,8 +20,8 @@ var scheduleHistoryMutants = []promiseMutant{
 		original: `now, last := r.item.Now, r.item.Last`, replacement: `now, last := time.Now(), r.item.Last`,
 	}, "cron-schedule,server-clock-jumps"},
 	{mutant{
-		invariants: only + "ADOPTED", description: "a schedule runs the earlier times of a new expression", file: "core/schedule/item.go",
-		original: `i.Through = message.Latest(i.Through, from)`, replacement: ``,
+		invariants: only + "ADOPTED", description: "a schedule runs the earlier times of a new expression", file: "core/schedule/change.go",
+		original: `from = message.Latest(i.Through, from)`, replacement: `from = i.Through`,
 	}, "cron-schedule"},
 	{mutant{
 		invariants: only + "ADOPTED", description: "a schedule is taken from a consumer with a live worker", file: "core/schedule/runner.go",

@@ -48,8 +48,8 @@ var startMutants = []mutant{
 		"../test/library.TestSchedule_FollowsADeploymentAndItsRollback",
 	},
 	{
-		"T5", "a worker that restores its expression drops the time for which it has woken", "core/schedule/runner.go",
-		`r.times, r.yielded, r.item.Now)`, `r.times, r.item.Now, r.item.Now)`,
+		"T5", "a worker that restores its expression drops the time for which it has woken", "core/schedule/change.go",
+		`own, r.yielded, r.item.Now)`, `own, r.item.Now, r.item.Now)`,
 		"../test/library.TestSchedule_LosesNoTimeOfBothExpressionsInARollback",
 	},
 	{
@@ -81,5 +81,20 @@ var startMutants = []mutant{
 		"T7", "a time that is not missed is skipped", "core/schedule/rename.go",
 		`if !r.punctual ||`, `if true ||`,
 		"../test/library.TestScheduleRename_PunctualTimeAlwaysRuns",
+	},
+	{
+		"T8", "a time that is moved to later runs twice", "core/schedule/change.go",
+		`c.new.Number(c.period, t) <= ran`, `c.new.Number(c.period, t) < ran`,
+		"core/schedule.TestChange_Examples",
+	},
+	{
+		"T8", "a time that is moved to earlier does not run", "core/schedule/change.go",
+		`if has && !own.After(from) {`, `if has && own.IsZero() {`,
+		"../test/library.TestSchedule_MovedTimeGivesTheDayOneRun",
+	},
+	{
+		"T9", "a time that has had an effect starts under another key", "operate/operator/schedules.go",
+		`case c.Effect() != journal.EffectNone:`, `case c.Effect() == journal.EffectUnknown:`,
+		"../test/library.TestSchedule_TimeStartsUnderAnotherKeyOnlyAgain",
 	},
 }

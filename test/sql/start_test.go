@@ -246,3 +246,21 @@ func TestNew_PanicsAfterRun(t *testing.T) {
 		sqltx.New(r.Worker, p.pool, p.d.dialect)
 	})
 }
+
+func TestStart_RepeatsAScheduledTimeOnlyWithAgain(t *testing.T) {
+	inDepot(t, func(p *depot) {
+		r := p.replica("worker")
+		oneeffect.Handle(r.Worker, "bill", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[oneeffect.Occurrence]) (string, error) {
+			return p.record(t.MessageKey)
+		}, oneeffect.WithSchedule("@yearly", "", oneeffect.MissedAll))
+		p.run(r)
+		const key = "bill@1999-01-01T00:00:00Z"
+		due := oneeffect.Occurrence{Due: time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC)}
+		for _, s := range []oneeffect.Start{{Key: key}, {Key: "rejected"}, {Key: "again", Again: true}} {
+			s.Type, s.Payload = "bill", due
+			p.commit(p.pool, func(tx *sql.Tx) error { return p.api.Start(p.Context(), tx, s) })
+			p.pass(time.Second)
+		}
+		p.want("again "+key, 1)
+	})
+}

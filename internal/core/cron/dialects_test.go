@@ -49,7 +49,8 @@ func TestCheck_NamesTheCause(t *testing.T) {
 		"0 9 * * * /bin/clean": "found 6 & @daily",
 		"TZ=UTC 0 9 * * *":     "zone",
 	} {
-		if got := rejection(expression, cron.Go); !prose.Names(got, want) {
+		plain := strings.NewReplacer("#", "_").Replace // to prose.Names, #1 is a dead letter
+		if got := rejection(expression, cron.Go); !prose.Names(plain(got), plain(want)) {
 			t.Errorf("%q: got %q, want it to name %s", expression, got, want)
 		}
 	}

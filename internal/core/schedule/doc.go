@@ -15,10 +15,14 @@
 //	T4  Under MissedAll, times are named in order. Under MissedLatest, only the last that has passed is.
 //	    No time starts more than MaxLate late. Every other time that passes is counted as skipped.
 //	T5  All workers of the item's consumer follow the item's expression. The live one that started last
-//	    replaces it with its own. No time runs that passed before that worker started, or while it yielded.
+//	    replaces it with its own. None of its times runs that passed before it started, or while it yielded.
 //	    An expression with the same times is no change. The stored cron is one that release 0.8.0 parses.
 //	T6  Another consumer takes the item only if no live worker of the item's consumer has the schedule.
 //	T7  A missed time is skipped if it has started under another name: that of a schedule of the same consumer,
 //	    expression and zone, which this worker lacks, and which came in this one's place after this one's last time.
 //	    If this one has had no time yet, it is enough that this worker still has the other's handler.
+//	T8  If the old and the new expression have one time a day, week or month, a change gives that period one run. A new
+//	    time is skipped if its period has had a run. If it has passed and the old one has not run, the old one runs.
+//	T9  A start under another key than that of its payload's time is rejected if that time's task may have had an
+//	    effect, or still may, unless the caller asks for it again.
 package schedule

@@ -35,6 +35,11 @@ type Item struct {
 	Skipped int        `json:"skipped,omitzero"` // how many times will never run
 	Skips   []Skip     `json:"skips,omitempty"`  // the newest of those, oldest first; up to MaxSkips
 
+	// The last change of the expression has set these two (T8). They mean nothing once Through has passed them.
+
+	Owed    time.Time `json:"owed,omitzero"`    // a time of the former expression that still runs
+	Covered time.Time `json:"covered,omitzero"` // the expression's times up to this one are skipped
+
 	// The fields below serve T7. They are missing in an item that release 0.7.0 wrote last.
 
 	Since time.Time `json:"since,omitzero"` // the schedule was first registered no later than this
@@ -72,12 +77,21 @@ func Payload(due time.Time) []byte {
 	return fmt.Appendf(nil, `{"due":%q}`, due.UTC().Format(time.RFC3339))
 }
 
+// Next returns the first time after the given one that is to run. times are those of the item's expression.
+func (i Item) Next(times cron.Times, after time.Time) time.Time {
+	next := times.Next(message.Latest(after, i.Covered))
+	if i.Owed.After(after) && i.Owed.Before(next) {
+		return i.Owed
+	}
+	return next
+}
+
 // Passed yields, in order, the times that have passed and are neither named nor skipped. It omits those over a year old.
 func (i Item) Passed(times cron.Times, now time.Time) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
-		t := times.Next(message.Latest(i.Through, now.Add(-maxCounted)))
+		t := i.Next(times, message.Latest(i.Through, now.Add(-maxCounted)))
 		for !t.After(now) && yield(t) {
-			t = times.Next(t)
+			t = i.Next(times, t)
 		}
 	}
 }
@@ -101,17 +115,14 @@ func (i Item) name(times cron.Times, now time.Time) Item {
 	return i
 }
 
-// adopt returns the item with another schedule or consumer (T5, T6). times are those of the present schedule, and the
-// new one applies to the times after "from".
-func (i Item) adopt(o Owner, times cron.Times, from, now time.Time) Item {
+// adopt returns the item with another schedule or consumer (T5, T6). times are those of the present schedule, and own
+// those of the new one, which applies to the times after "from".
+func (i Item) adopt(o Owner, times, own cron.Times, from, now time.Time) Item {
+	if !own.Equal(times) {
+		i = newChange(times, own).apply(i, from, now)
+	}
 	if o.Consumer != i.Consumer && i.Last.Unrecorded() { // its task may have started, under an id that o would not derive
 		i = i.abandon(now)
-	}
-	if own, err := cron.Parse(o.Expression(), o.Zone); err != nil || !own.Equal(times) {
-		for t := range i.Passed(times, from) {
-			i.skip(t, now)
-		}
-		i.Through = message.Latest(i.Through, from)
 	}
 	i.Owner = o
 	return i

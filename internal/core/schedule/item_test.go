@@ -89,16 +89,19 @@ func TestAdopt_KeepsOnlyWhatTheNewOwnerCanFinish(t *testing.T) {
 	for name, want := range map[string]Item{
 		"missed":     {Owner: owner("@daily", "UTC", message.MissedLatest), Through: before.Through, Last: before.Last},
 		"expression": {Owner: owner("@hourly", "UTC", message.MissedAll), Through: now, Last: before.Last, Skipped: 2},
-		"zone":       {Owner: owner("@daily", "Asia/Tokyo", message.MissedAll), Through: now, Last: before.Last, Skipped: 2},
+		"zone":       {Owner: owner("@daily", "Asia/Tokyo", message.MissedAll), Through: march(3, 0).Add(-time.Second), Owed: march(3, 0), Covered: march(2, 15), Last: before.Last, Skipped: 1},
 		"consumer":   {Owner: other, Through: before.Through, Skipped: 1},
 	} {
 		lastSkipped := map[int]time.Time{1: march(1, 0), 2: march(3, 0)}[want.Skipped]
-		if got := before.adopt(want.Owner, timesOf(t, before.Owner), now, now); !matches(got, want, lastSkipped) {
+		if !want.Owed.IsZero() { // the missed time of 3 March still runs (schedule/T8)
+			lastSkipped = march(2, 0)
+		}
+		if got := before.adopt(want.Owner, timesOf(t, before.Owner), timesOf(t, want.Owner), now, now); !matches(got, want, lastSkipped) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
 	before.Last.Claim = "recorded"
-	if got := before.adopt(other, timesOf(t, before.Owner), now, now); got.Last != before.Last || got.Skipped != 0 {
+	if got := before.adopt(other, timesOf(t, before.Owner), timesOf(t, other), now, now); got.Last != before.Last || got.Skipped != 0 {
 		t.Errorf("another consumer would not wait for the previous task: %+v", got)
 	}
 }
@@ -122,7 +125,10 @@ func TestItem_AccountsForEveryTime(t *testing.T) {
 			if r.IntN(6) == 0 {
 				next := owners[r.IntN(len(owners))]
 				next.Consumer = []string{"orders", "other"}[r.IntN(2)]
-				h.adopt(next)
+				// TestChange_GivesEachPeriodOneRun has the changes that T8 governs.
+				if _, periodic := h.times.SharedPeriod(timesOf(t, next)); !periodic || next.Cron == h.item.Cron && next.Zone == h.item.Zone {
+					h.adopt(next)
+				}
 			} else {
 				h.advance()
 			}
@@ -161,10 +167,11 @@ func (h *history) adopt(next Owner) {
 	if next.Consumer != h.item.Consumer && h.item.Last.Unrecorded() {
 		h.skipped++
 	}
+	own := timesOf(h.t, next)
 	if next.Cron != h.item.Cron || next.Zone != h.item.Zone {
 		h.skipped, h.open, h.counted = h.skipped+len(h.due()), nil, message.Latest(h.item.Through, h.now)
 	}
-	h.item, h.times = h.item.adopt(next, h.times, h.now, h.now), timesOf(h.t, next)
+	h.item, h.times = h.item.adopt(next, h.times, own, h.now, h.now), own
 }
 
 // advance records the named time, or names the next.

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -14,6 +15,13 @@ import (
 func DueOf(taskType, key string) (due time.Time, found bool) {
 	due, err := time.Parse(time.RFC3339, strings.TrimPrefix(key, taskType+"@"))
 	return due, err == nil && Key(taskType, due) == key
+}
+
+// DueIn returns the time that a handler reads from a payload, if there is one.
+func DueIn(payload []byte) (due time.Time, found bool) {
+	var occurrence struct{ Due time.Time }
+	err := json.Unmarshal(payload, &occurrence)
+	return occurrence.Due, err == nil && !occurrence.Due.IsZero()
 }
 
 // CheckKey returns an error if a key that was typed by hand nearly names a time of the schedule. Under such a key, that

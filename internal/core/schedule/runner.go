@@ -22,6 +22,7 @@ const (
 	startTimeout = 10 * time.Second
 
 	whyNotNamed = "they are over 21 days late, or only the latest missed time runs"
+	whyCovered  = "its day, week or month has had a run under the former expression, so do not run it"
 )
 
 // Stored is an item as it was read or written.
@@ -135,8 +136,11 @@ func (r *Runner) contest(ctx context.Context) (wait time.Duration, _ error) {
 	if skipped || err != nil {
 		return 0, err
 	}
-	// This worker may have woken for a time that its own expression has too, after the one that decided has gone.
-	return r.replace(ctx, r.item.adopt(r.Own, r.times, r.yielded, r.item.Now))
+	next, err := r.adopt(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return r.replace(ctx, next)
 }
 
 // replace stores an item with this worker's schedule.
@@ -146,7 +150,7 @@ func (r *Runner) replace(ctx context.Context, next Item) (time.Duration, error) 
 		return 0, err
 	}
 	r.Log.LogAttrs(ctx, slog.LevelInfo, "schedule set", slog.String("cron", next.Expression()), slog.String("zone", next.Zone),
-		slog.String("missed", next.Missed), slog.Time("next", r.times.Next(next.Through)))
+		slog.String("missed", next.Missed), slog.Time("next", next.Next(r.times, next.Through)))
 	return r.advance(ctx)
 }
 
@@ -163,7 +167,13 @@ func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
 		}
 		return r.start(ctx)
 	}
-	next := r.times.Next(r.item.Through)
+	if covered, found := r.item.nextCovered(r.times); found && !now.Before(covered) {
+		passed := r.item.Item
+		passed.skip(covered, now)
+		passed.Through = covered
+		return 0, r.write(ctx, passed, whyCovered)
+	}
+	next := r.item.Next(r.times, r.item.Through)
 	if now.Before(next) { // T2
 		return r.untilNext(), nil
 	}
@@ -262,7 +272,11 @@ func (r *Runner) use(s Stored, err error) error {
 
 // untilNext returns the time until the next step. A worker's own clock only measures that wait.
 func (r *Runner) untilNext() time.Duration {
-	return min(max(r.times.Next(r.item.Through).Sub(r.item.Now), time.Second), Interval)
+	next, covered := r.item.nextCovered(r.times)
+	if !covered {
+		next = r.item.Next(r.times, r.item.Through)
+	}
+	return min(max(next.Sub(r.item.Now), time.Second), Interval)
 }
 
 // pollAfter returns how soon to check again on what a time has waited for since the given time.

@@ -120,11 +120,12 @@ func (t Tasks) start(w http.ResponseWriter, r *http.Request, task addressedTask)
 	body := struct {
 		Type    string         `json:"type"`
 		Payload jsontext.Value `json:"payload"`
+		Again   bool           `json:"again"`
 	}{Payload: jsontext.Value("null")}
-	if err := readBody(r, &body, `{"type":…, "payload":…}`, true); err != nil {
+	if err := readBody(r, &body, `{"type":…, "payload":…, "again":…}`, true); err != nil {
 		return err
 	}
-	started, err := task.Start(r.Context(), task.setup, ops.StartRequest{Address: task.to, Type: body.Type, Payload: body.Payload})
+	started, err := task.Start(r.Context(), task.setup, ops.StartRequest{Address: task.to, Type: body.Type, Payload: body.Payload, Again: body.Again})
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func readStart(_ context.Context, _ Source, form url.Values) (operator.StartRequ
 	if err := payload.Compact(); err != nil {
 		return operator.StartRequest{}, invalid("the payload is not valid JSON: " + err.Error())
 	}
-	return operator.StartRequest{Address: to, Type: field("type"), Payload: payload}, nil
+	return operator.StartRequest{Address: to, Type: field("type"), Payload: payload, Again: form.Has("again")}, nil
 }
 
 // startTask returns the change that starts the task which read finds in a form, as "taskctl start" does.

@@ -12,10 +12,12 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/cron"
+	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
+	"oneeffect/internal/queue/content"
 	"oneeffect/internal/queue/decoder"
 )
 
@@ -109,6 +111,12 @@ func (o *Operator) registeredSchedules() map[string]message.Schedule {
 	return all
 }
 
+// scheduleOf returns the schedule that the current workers have for a handler, or else the one in the caller's setup.
+func (o *Operator) scheduleOf(setup registry.Setup, taskType string) (_ message.Schedule, found bool) {
+	s := cmp.Or(o.registeredSchedules()[taskType], setup.Schedules[taskType])
+	return s, s != message.Schedule{}
+}
+
 // OccurrenceID returns the claim id that workers with the setup give the task of a scheduled time.
 func OccurrenceID(setup registry.Setup, taskType, key string) string {
 	if setup.TypeFrom == decoder.NoType {
@@ -120,8 +128,8 @@ func OccurrenceID(setup registry.Setup, taskType, key string) string {
 // asOccurrence returns the request as the schedule would make it, if it has the key that a schedule gives its tasks. It
 // rejects a key or payload with which one of the schedule's times would run twice, or for another time.
 func (o *Operator) asOccurrence(ctx context.Context, setup registry.Setup, r StartRequest) (StartRequest, error) {
-	s := cmp.Or(o.registeredSchedules()[r.Type], setup.Schedules[r.Type])
-	if r.Scheduled || s == (message.Schedule{}) {
+	s, has := o.scheduleOf(setup, r.Type)
+	if r.Scheduled || !has {
 		return r, nil
 	}
 	scheduled, err := schedule.CheckKey(r.Type, r.Key, s)
@@ -144,6 +152,38 @@ func (o *Operator) asOccurrence(ctx context.Context, setup registry.Setup, r Sta
 		err = o.checkAhead(ctx, due)
 	}
 	return r, err
+}
+
+// checkAgain rejects a new task that would repeat the work of a scheduled time's own task (schedule/T9).
+func (o *Operator) checkAgain(ctx context.Context, setup registry.Setup, r StartRequest) error {
+	if _, has := o.scheduleOf(setup, r.Type); !has || r.Again {
+		return nil
+	}
+	due, found := schedule.DueIn(r.Payload)
+	if inner, quoted := content.Unquote(r.Payload); quoted {
+		due, found = schedule.DueIn(inner)
+	}
+	key := schedule.Key(r.Type, due)
+	if !found || r.Scheduled && r.Key == key {
+		return nil
+	}
+	setup.Consumer = o.ConsumerName()
+	c, err := o.manager().ReadPrimary(ctx, OccurrenceID(setup, r.Type, key))
+	var state string
+	switch {
+	case err != nil, c == nil, c.AwaitsMessage():
+		return err
+	case c.DoneElsewhere():
+		state = "is marked as " + claim.LabelDoneElsewhere
+	case c.Status == claim.StatusInProgress:
+		state = "has not ended"
+	case c.Effect() != journal.EffectNone:
+		state = fmt.Sprintf("is %s with the effect %s", c.Status.Name(), c.Effect())
+	default:
+		return nil
+	}
+	return rejectStart(`the payload's time belongs to task %q, which %s, and another key would run every step and child again: `+
+		`start only the missing work, or repeat all of it with --again (Start.Again in Go, "again" in the console and its API)`, key, state)
 }
 
 // checkAhead rejects the start of a scheduled time whose claim could expire before the schedule reaches that time.
@@ -257,7 +297,7 @@ func (s *scheduleState) view() ScheduleView {
 	item := s.item
 	v := ScheduleView{
 		Type: s.taskType, Cron: item.Expression(), Zone: item.Zone, Policy: item.Missed,
-		Next: s.times.Next(message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun, Renamed: s.renamed,
+		Next: item.Next(s.times, message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun, Renamed: s.renamed,
 	}
 	if last := item.Last; !last.Due.IsZero() {
 		v.Last = &ScheduledTask{Key: schedule.Key(s.taskType, last.Due), Due: last.Due, Claim: last.Claim}
@@ -309,7 +349,7 @@ func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 	switch {
 	case wait.Running && now.Before(ready):
 		until := "the previous task has not ended, so the next waits until " + ready.UTC().Format(time.RFC3339) + " at most"
-		return &ScheduleWait{ScheduleOverlaps, until, "see what taskctl get shows for " + v.Last.Key + ": once its cause is fixed, it ends by itself; after a cancel, its time can run only under another key"}, false
+		return &ScheduleWait{ScheduleOverlaps, until, "see what taskctl get shows for " + v.Last.Key + ": once its cause is fixed, it ends by itself; after a cancel, nothing can finish the rest of its work"}, false
 	case now.Sub(message.Latest(ready, s.served)) > lateAfter:
 		return &ScheduleWait{ScheduleStuck, "its workers are live, but have not started the time", `search their log for "schedule cannot start its tasks yet"`}, true
 	}

@@ -27,6 +27,7 @@ type StartRequest struct {
 	Type      string // the handler
 	Payload   jsontext.Value
 	Scheduled bool // the message type is the handler's name, whatever types the workers have recorded
+	Again     bool // start the task although it may repeat the work of a scheduled time
 	// PeekLetters also sends the message of a failed task again if that is overdue, which only its dead letters show.
 	PeekLetters bool
 	Receiving   bool            // the caller is a running worker, which reads its retry queue even if it has not registered yet
@@ -128,7 +129,10 @@ func (o *Operator) start(ctx context.Context, setup registry.Setup, r StartReque
 		}
 		return started, cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	}
-	err = l.recordStartType(ctx)
+	err = o.checkAgain(ctx, setup, r)
+	if err == nil {
+		err = l.recordStartType(ctx)
+	}
 	if err == nil {
 		err = cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	}

@@ -103,3 +103,22 @@ func TestSchedules_ReportTheTimesThatAPauseHasSkipped(t *testing.T) {
 		c.expect(c.request(page, nil), `class="unlisted"`, "11 in all")
 	})
 }
+
+func TestConsole_RepeatsAScheduledTimeOnlyWithAgain(t *testing.T) {
+	withConsole(t, func(c *console) {
+		const address, route, payload = "/sources/start?source=approvals", "POST /start?source=approvals&messageType=ship&key=api", `{"due":"2000-01-01T00:05:00Z"}`
+		c.fixed.Store(true)
+		c.startScheduled()
+		time.Sleep(6 * time.Minute)
+		call := c.routes()
+		c.expect(call(422, route, `{"type":"ship","payload":`+payload+`}`), "ship@2000-01-01T00:05:00Z", "again")
+		form := fill(c.request(address, nil), "start", "type", "ship", "key", "form", "messageType", "ship", "payload", payload)
+		rejected := c.request(address, form)
+		c.expect(rejected, "(422)", `name="again"`)
+		c.expectEffects(1)
+
+		call(202, route, `{"type":"ship","again":true,"payload":`+payload+`}`)
+		c.request(address, fill(rejected, "start", "type", "ship", "key", "form", "messageType", "ship", "payload", payload, "again", "yes"))
+		c.expectEffects(3)
+	})
+}

@@ -184,3 +184,19 @@ func TestSchedules_MarkedTimeDoesNotRunAfterARestore(t *testing.T) {
 		})
 	}
 }
+
+func TestStart_RepeatsAScheduledTimeOnlyWithAgain(t *testing.T) {
+	for name, typing := range messageTypings {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
+				time.Sleep(6 * time.Minute)
+				const start = `start other ship {"due":"2000-01-01T00:05:00Z"} --message-type=ship`
+				s.expect(start, command.ExitFailed, "ship@2000-01-01T00:05:00Z & --again")
+				s.expectCalls(1)
+				s.expect(start+" --again", command.ExitOK, "started")
+				s.expectCalls(2)
+			})
+		})
+	}
+}

@@ -21,7 +21,7 @@ import (
 
 func (a *app) start() *cobra.Command {
 	var messageType string
-	var wait bool
+	var wait, again bool
 	c := &cobra.Command{
 		Use: "start KEY TYPE [PAYLOAD]", Short: "Start a task on an existing queue", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.completeStart,
 		Long: `Start a task on an existing queue or subscription, whatever its workers' -format and
@@ -38,10 +38,11 @@ PAYLOAD and --message-type. For the orchestrator, use taskctl submit.`,
   taskctl start nightly@2027-02-01T01:00:00Z nightly --queue jobs`,
 	}
 	c.Flags().StringVar(&messageType, "message-type", "", "the type of a producer's message for the same work, or the old name of a renamed handler, so that the two are one task (default: TYPE; no default if the workers have -type)")
+	c.Flags().BoolVar(&again, "again", false, "start a scheduled handler under another key although the task of PAYLOAD's time may have had an effect; every step and child runs again")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the task has ended, and show it; exit with 1 unless it is COMPLETED")
 	t := &target{app: a}
 	return t.run(c, a.requireExistingQueue("for the orchestrator, use taskctl submit"), func(c *cobra.Command, args []string) (err error) {
-		request := operator.StartRequest{Address: addressOf(c, args[0], messageType), Type: args[1], Payload: jsontext.Value("null"), PeekLetters: true}
+		request := operator.StartRequest{Address: addressOf(c, args[0], messageType), Type: args[1], Payload: jsontext.Value("null"), Again: again, PeekLetters: true}
 		if len(args) > 2 {
 			request.Payload, err = readJSON(args[2], c.InOrStdin())
 		}
