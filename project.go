@@ -1,12 +1,15 @@
 package oneeffect
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
@@ -53,6 +56,10 @@ type Projection[E any] struct {
 // apply receives the entity's state, or the zero S for a new entity. It may run more than once for an event, so an
 // email that it sends could arrive twice: return a message from [ProjectAndSend] instead. If apply returns an error,
 // panics or returns more than 512 KiB of JSON, nothing is written and the message is dead-lettered.
+//
+// If S is a struct, the stored state keeps the top-level fields that S lacks, so a worker of your previous release
+// deletes nothing that a newer one has added. To delete a field, keep it in S as omitzero and clear it. A map, or a
+// type with its own MarshalJSON or UnmarshalJSON, replaces the whole state.
 //
 // A worker that has only projections defaults to [FormatJSON].
 func Project[S, E any](w *Worker, p Projection[E], apply func(state S, event E) (S, error)) *States[S] {
@@ -103,8 +110,45 @@ func effectOf[S, E any](apply func(S, E) (S, error), payload []byte) receipt.Eff
 		if state, err = apply(state, event); err != nil {
 			return nil, err
 		}
-		return json.Marshal(&state)
+		return encodeState(state, stored)
 	}
+}
+
+// encodeState returns the JSON of state, with the top-level fields of the stored state that S lacks. Those belong to
+// another release or another projection.
+func encodeState[S any](state S, stored []byte) ([]byte, error) {
+	encoded, err := json.Marshal(&state)
+	_, custom := any(state).(json.Marshaler)
+	_, customPointer := any(&state).(json.Marshaler)
+	if err != nil || custom || customPointer || encoded[0] != '{' || jsontext.Value(stored).Kind() != '{' {
+		return encoded, err
+	}
+	var before, after map[string]json.RawMessage
+	if err := cmp.Or(json.Unmarshal(stored, &before), json.Unmarshal(encoded, &after)); err != nil {
+		return nil, err
+	}
+	encoded = encoded[:len(encoded)-1]
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if after[name] != nil {
+			continue
+		}
+		if quoted, _ := json.Marshal(name); lacksField[S](quoted) { // a string can always be encoded
+			if len(encoded) > 1 {
+				encoded = append(encoded, ',')
+			}
+			encoded = fmt.Appendf(encoded, "%s:%s", quoted, before[name])
+		}
+	}
+	return append(encoded, '}'), nil
+}
+
+// lacksField reports whether S is a struct without a field of this quoted name. It asks the decoder, which knows the
+// rules for tags, embedded structs and letter case.
+func lacksField[S any](quoted []byte) bool {
+	probe := fmt.Appendf(nil, "{%s:null}", quoted)
+	strict := json.NewDecoder(bytes.NewReader(probe))
+	strict.DisallowUnknownFields()
+	return strict.Decode(new(S)) != nil && json.Unmarshal(probe, new(S)) == nil
 }
 
 func decodeState[S any](stored []byte) (state S, err error) {
