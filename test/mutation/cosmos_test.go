@@ -8,6 +8,11 @@ var cosmosMutants = []mutant{
 		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",
 	},
 	{
+		"K13", "a worker that starts in an outage accepts any account", "service/workersvc/standalone.go",
+		`s.conns.Cosmos.CheckAccount(); err != nil`, `s.conns.Cosmos.CheckAccount(); false`,
+		"../test/library.TestAccount_UnsuitableOneStopsAWorker",
+	},
+	{
 		"K12", "a newer format is accepted", "azure/cosmos/format.go",
 		`version == message.Format`, `version >= message.Format`,
 		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",

@@ -41,6 +41,8 @@
 //	K12 No item is written before the database is known to have the version message.Format. That version is
 //	    a new database's first item, and only Upgrade changes it. A projection's writes go ahead if there is no claims
 //	    container to ask, or no role to ask it.
+//	K13 A worker receives nothing, and exits, if the account has several write regions or less than Session
+//	    consistency when Cosmos DB first responds to it.
 //
 // K7 works around the SDK, which reads the account document (GET /) before its first
 // request. That read can take a minute and ignores the caller's context. If it fails,

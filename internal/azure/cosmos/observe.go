@@ -2,6 +2,7 @@ package cosmos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -49,9 +50,29 @@ func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	o.Consistency, o.ManyWriters = d.account.Policy.Level, d.account.MultiWrite
-	o.Session = slices.Contains([]string{"Strong", "BoundedStaleness", "Session"}, o.Consistency)
+	o.Consistency, o.Session, o.ManyWriters = d.account.Policy.Level, d.account.hasSession(), d.account.MultiWrite
 	return o, nil
+}
+
+// ErrUnsuitableAccount reports an account on which a conditional write does not exclude another, or a process may not
+// read its own writes.
+var ErrUnsuitableAccount = errors.New("the Cosmos DB account could let an effect happen twice")
+
+// CheckAccount returns ErrUnsuitableAccount, or nil (K13). It makes no request, so call it after Cosmos DB has responded
+// to one: the SDK reads the account document before any other.
+func (d *Database) CheckAccount() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	const update = "az cosmosdb update --name ACCOUNT --resource-group GROUP"
+	switch level := d.account.Policy.Level; {
+	case d.account.MultiWrite:
+		return fmt.Errorf("%w: %s accepts writes in several regions (enableMultipleWriteLocations): use another account, or run %s --enable-multiple-write-locations false",
+			ErrUnsuitableAccount, d.options.Endpoint, update)
+	case level != "" && !d.account.hasSession():
+		return fmt.Errorf("%w: %s has %s consistency, and a worker needs at least Session: use another account, or run %s --default-consistency-level Session",
+			ErrUnsuitableAccount, d.options.Endpoint, level, update)
+	}
+	return nil
 }
 
 // ObserveProjection reads the configuration of a projection's container. It does not check the partition key's
@@ -77,6 +98,10 @@ type account struct {
 	MultiWrite bool       `json:"enableMultipleWriteLocations"`
 	Writable   []location `json:"writableLocations"`
 	Readable   []location `json:"readableLocations"`
+}
+
+func (a account) hasSession() bool {
+	return slices.Contains([]string{"Strong", "BoundedStaleness", "Session"}, a.Policy.Level)
 }
 
 // saveAccount records the account's regions and consistency level from the response to the SDK's request for the

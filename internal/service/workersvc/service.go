@@ -279,6 +279,9 @@ func (s *Service) start(ctx context.Context) (reachable bool, err error) {
 		s.handlerFor(ctx, s.cfg.Lock)
 	}
 	err = s.checkClaims(ctx)
+	if err := s.conns.Cosmos.CheckAccount(); err != nil {
+		return false, err
+	}
 	if errors.Is(err, cosmos.ErrNoClock) || errors.Is(err, message.ErrUpgradeRequired) {
 		return false, err
 	}

@@ -161,6 +161,9 @@ func (s *Service) receive(ctx context.Context) error {
 	if err := process.AwaitFormat(ctx, s.deps.Log, checkFormat); err != nil {
 		return err
 	}
+	if err := s.conns.Cosmos.CheckAccount(); err != nil { // start has not seen the account if Cosmos DB was unreachable
+		return err
+	}
 	defer s.startRelays(ctx)()
 	defer s.runSQLOutboxes(ctx)()
 	stopWatching, err := s.watchOverdue(ctx)
