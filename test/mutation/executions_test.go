@@ -316,6 +316,11 @@ var executionMutants = []mutant{
 		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",
 	},
 	{
+		"O14", "a caller without the role read gets another caller's execution", "operate/api/withheld.go",
+		`name == PrincipalOf(ctx).Name`, `PrincipalOf(ctx).Name != ""`,
+		"operate/api.TestWithoutRead_GetsOnlyIDsAndStatuses",
+	},
+	{
 		"O7", "a scheduled task is sent at once", "orchestrator/dispatch.go",
 		`!e.RunAt.IsZero()`, `false`,
 		"orchestrator.TestSchedule_EverySendIsScheduled",

@@ -40,6 +40,9 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	page := wire.CancellationPage{DryRun: req.DryRun, Until: req.Until, Results: make([]wire.CancelResult, len(running))}
 	_ = concurrency.ForEach(len(running), cancelConcurrency, func(i int) error { // each execution's error is stored in its result
 		page.Results[i] = wire.CancelResult{Execution: running[i].Summary, Result: string(deadletter.Done)}
+		if !srv.mayReadID(ctx, cmp.Or(running[i].UnstartedIn, running[i].ExecutionID)) {
+			page.Results[i].Execution = statusOfSummary(running[i].Summary)
+		}
 		if req.DryRun {
 			return nil
 		}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/queue/deadletter"
@@ -161,6 +162,12 @@ func (srv *Server) bulk(run func(context.Context, deadletter.Source, deadletter.
 		if err != nil {
 			return err
 		}
+		_ = concurrency.ForEach(len(response.Results), readConcurrency, func(i int) error { // it returns no error
+			if result := &response.Results[i]; !mayReadAll(ctx) && (result.ExecutionID == "" || !srv.mayReadID(ctx, result.ExecutionID)) {
+				*result = statusOfBulkResult(*result)
+			}
+			return nil
+		})
 		return writeJSON(w, http.StatusOK, response)
 	}
 }

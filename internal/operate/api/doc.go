@@ -13,4 +13,6 @@
 //	    the age of that data. Its links lead to older executions. The change feed is not read while no
 //	    client uses the list. The next request then waits for the list to catch up, which has a limited
 //	    cost.
+//	O14 A caller without the role Read gets only ids and statuses, unless it has submitted the execution. A rejection
+//	    names its cause, which may be a step or a signal, but no payload, result or error text.
 package api

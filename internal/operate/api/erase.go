@@ -24,6 +24,6 @@ func (srv *Server) erase(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	v := srv.changedView(r.Context(), stored)
-	v.Warnings = append(v.Warnings, warnings...)
-	return respond(w, r, http.StatusOK, v, stored.ETag)
+	v.Warnings, v.requestWarnings = append(v.Warnings, warnings...), warnings
+	return srv.respond(w, r, http.StatusOK, v, stored.ETag)
 }

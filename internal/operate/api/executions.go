@@ -48,7 +48,7 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 		c, _ := srv.Orchestrator.ReadClaim(r.Context(), v.ExecutionID)
 		v.Deadline = srv.deadlineOf(r.Context(), stored, c)
 	}
-	return respond(w, r, status, v, stored.Version())
+	return srv.respond(w, r, status, v, stored.Version())
 }
 
 // submit passes a submission to the orchestrator. An empty req.ExecutionID is derived from the idempotency key.
@@ -94,7 +94,7 @@ func (srv *Server) show(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return respond(w, r, http.StatusOK, v, stored.Version())
+	return srv.respond(w, r, http.StatusOK, v, stored.Version())
 }
 
 // respondChanged returns the execution after an operator action, or the action's error.
@@ -102,7 +102,7 @@ func (srv *Server) respondChanged(w http.ResponseWriter, r *http.Request, s exec
 	if err != nil {
 		return err
 	}
-	return respond(w, r, http.StatusOK, srv.changedView(r.Context(), s), s.Version())
+	return srv.respond(w, r, http.StatusOK, srv.changedView(r.Context(), s), s.Version())
 }
 
 // changedView returns the API's representation of an execution that an operator has just changed. The change has
@@ -115,9 +115,12 @@ func (srv *Server) changedView(ctx context.Context, s execution.Stored) View {
 	return v
 }
 
-func respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) error {
+func (srv *Server) respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) error {
 	w.Header().Set("ETag", string(etag))
 	w.Header().Set("Cache-Control", "no-store") // the response includes the claim, which can change without a new ETag
 	orchestrator.Annotate(r.Context(), v.Execution)
+	if !srv.mayRead(r.Context(), v.Execution) {
+		return writeJSON(w, status, statusOfView(v))
+	}
 	return writeJSON(w, status, &v)
 }

@@ -129,5 +129,5 @@ func (srv *Server) resolve(w http.ResponseWriter, r *http.Request) error {
 	case v.Status == execution.Failed && earlier != nil:
 		v.warn(fmt.Sprintf("nothing was changed, because step %q is already resolved with this result: to resolve a later step, name it", earlier.Step))
 	}
-	return respond(w, r, http.StatusOK, v, result.ETag)
+	return srv.respond(w, r, http.StatusOK, v, result.ETag)
 }

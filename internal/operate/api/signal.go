@@ -36,6 +36,9 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if receipt.Warning != "" && !srv.mayReadID(r.Context(), id) {
+		receipt.Warning = withheldWarning
+	}
 	status := http.StatusOK
 	if !receipt.Repeated {
 		status = http.StatusAccepted

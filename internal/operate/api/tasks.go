@@ -149,6 +149,9 @@ func (t Tasks) cancel(w http.ResponseWriter, r *http.Request, task addressedTask
 	if done.Leftover != nil { // no error, because they cannot run
 		t.Log.LogAttrs(r.Context(), slog.LevelWarn, "dead letters of a cancelled task may remain", slog.String("task", done.Claim.ID), slog.Any("err", done.Leftover))
 	}
+	if !mayReadAll(r.Context()) {
+		return writeJSON(w, http.StatusOK, statusOfCancelled(done.View(), task.to))
+	}
 	return writeJSON(w, http.StatusOK, done.View())
 }
 
@@ -168,6 +171,9 @@ func (t Tasks) signal(w http.ResponseWriter, r *http.Request, task addressedTask
 	if err != nil {
 		return err
 	}
+	if receipt.Warning != "" && !mayReadAll(r.Context()) {
+		receipt.Warning = withheldWarning
+	}
 	if receipt.Repeated {
 		return writeJSON(w, http.StatusOK, receipt)
 	}
@@ -186,6 +192,9 @@ func (t Tasks) erase(w http.ResponseWriter, r *http.Request, task addressedTask)
 	}
 	if err != nil {
 		return err
+	}
+	if !mayReadAll(r.Context()) {
+		return writeJSON(w, http.StatusOK, statusOfErased(done.Report()))
 	}
 	return writeJSON(w, http.StatusOK, done.Report())
 }

@@ -47,6 +47,8 @@ type View struct {
 	Expected *wire.Expected  `json:"expected,omitzero"`
 
 	DoneElsewhere bool `json:"-"` // only on an existing queue: see claim.Claim.DoneElsewhere
+
+	requestWarnings []string // those of Warnings that describe only the caller's request
 }
 
 // WorkflowResolve is what an operator must know to resolve a workflow's failed step.

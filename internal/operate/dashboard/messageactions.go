@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
+	"oneeffect/internal/operate/api"
 	"oneeffect/internal/operate/operator"
 	"oneeffect/internal/queue/deadletter"
 
@@ -45,7 +46,10 @@ func (s *Server) submitMessage(w http.ResponseWriter, r *http.Request) {
 	}
 	query := url.Values{"source": {r.URL.Query().Get("source")}, "did": {name}}
 	for _, done := range a.tally.Listed[deadletter.Done] {
-		if query.Set("to", done.Key); done.Detail == canStillRun {
+		if api.PrincipalOf(r.Context()).May(api.Read) {
+			query.Set("to", done.Key)
+		}
+		if done.Detail == canStillRun {
 			query.Set("did", "discard-runnable")
 		}
 	}

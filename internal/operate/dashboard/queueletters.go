@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
+	"oneeffect/internal/operate/api"
 	"oneeffect/internal/operate/operator"
 	"oneeffect/internal/queue/deadletter"
 )
@@ -42,6 +43,12 @@ func messageResult(source string, r operator.Result) result {
 		shown.Detail = r.Err.Error()
 	}
 	return shown
+}
+
+// onlyStatus returns what a user without the role Read may see of a result (dashboard/P2).
+func (r result) onlyStatus() result {
+	letter := wire.DeadLetter{ID: r.ID, Sequence: r.Sequence, Reason: r.Reason, Verdict: r.Verdict, Effect: r.Effect, Compensation: r.Compensation}
+	return result{letterRow: letterRow{DeadLetter: letter, Name: "message " + r.ID, Inherited: r.Inherited}, Outcome: r.Outcome, NeedsCheck: r.NeedsCheck}
 }
 
 func (q queueLetters) page(r *http.Request, f deadletter.Filter) (rows []letterRow, next string, err error) {
@@ -81,6 +88,9 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 			}
 			if request.Action == "discard" && shown.Detail == "" && r.CanStillRun() {
 				shown.Detail = canStillRun
+			}
+			if !api.PrincipalOf(ctx).May(api.Read) {
+				shown = shown.onlyStatus()
 			}
 			report(shown, p.Total)
 		},

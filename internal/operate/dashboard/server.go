@@ -24,7 +24,8 @@
 //	    dashboard loads and runs only this package's files.
 //	P2  Every change goes through the API and its rules, conditional on the version that
 //	    the user saw. An API error names no request field. Cross-origin requests
-//	    change nothing. A user who may not read sees only the result of a form, never its page.
+//	    change nothing. A user who may not read sees only the result of a form, as ids and statuses,
+//	    and never its page.
 //	P3  All viewers share one read of Cosmos DB. There are at most MaxSubscribers. A slow
 //	    subscriber is disconnected; on reconnecting, it receives the missed events or an
 //	    instruction to reload. All subscribers get that instruction when anything may
