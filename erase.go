@@ -12,7 +12,7 @@ import (
 
 var (
 	// ErrEraseRejected is wrapped by the errors of [Worker.Erase] that a retry alone cannot fix: the Ref is invalid or
-	// ambiguous, the task is unknown or unfinished, or its parent still needs it. [Worker.EraseAll] wraps it if its labels
+	// ambiguous, the task is unknown, unfinished or half done, or its parent still needs it. [Worker.EraseAll] wraps it if its labels
 	// are missing or invalid.
 	ErrEraseRejected = errors.New("erase rejected")
 	// ErrTaskUnfinished is wrapped, together with [ErrEraseRejected], if the task is running or waiting.
@@ -29,10 +29,12 @@ var (
 // type, effect and fingerprint, so a resend of the order still charges nothing. The claim records [Config.ID] as the
 // author of the erase. The data in your downstreams is unchanged.
 //
-// Erase cancels a failed task, which can then no longer be replayed. If the task is running or waiting, the error wraps
-// [ErrTaskUnfinished]: call [Worker.Cancel] first. After any error but [ErrEraseRejected], some data may remain, so
-// repeat the call. It continues where the last one stopped, in any process. A warning in the log names the messages
-// that Erase cannot reach.
+// Erase cancels a failed task, which can then no longer be replayed. It rejects one with [EffectPartial] or
+// [EffectUnknown], such as an order that is charged and not shipped: finish that task, or undo its steps and call
+// [Worker.Cancel] first. If the task is running or waiting, the error wraps [ErrTaskUnfinished]: cancel that first too.
+//
+// After any error but [ErrEraseRejected], some data may remain, so repeat the call. It continues where the last one
+// stopped, in any process. A warning in the log names the messages that Erase cannot reach.
 //
 // Erase covers the task's children, and cancels those that can still run. To erase one child, pass its key or id, and
 // not its [Child.Name]. That is rejected while the parent, or a replay of the parent, may still read the child's claim.
@@ -53,7 +55,7 @@ func (w *Worker) Erase(ctx context.Context, task Ref) error {
 // It erases the tasks that have completed, are cancelled, or have failed with [EffectNone] or [EffectCompensated], and
 // returns their number. It returns the others in left, with the cause as the last of their [TaskInfo.Warnings]: running
 // tasks, failed ones that may be half done, and children that a parent still needs. Finish each, or undo and cancel it,
-// and call EraseAll again. Do not pass them to Erase unseen: a customer could stay charged, with no record of that.
+// and call EraseAll again.
 //
 // After a crash, or any error but [ErrEraseRejected], repeat the same call. An erased task retains its labels until its
 // children and messages are gone, so the repeat finds it. With an error, erased and left are zero.
@@ -77,6 +79,9 @@ func (w *Worker) EraseAll(ctx context.Context, labels map[string]string) (erased
 }
 
 func markEraseRejected(err error) error {
+	if errors.Is(err, claim.ErrHalfDone) {
+		err = fmt.Errorf("%w; Worker.Cancel cancels it", err)
+	}
 	if _, rejected := errors.AsType[operator.EraseError](err); rejected {
 		return fmt.Errorf("%w: %w", ErrEraseRejected, err)
 	}

@@ -32,6 +32,10 @@ type ReplayOptions struct {
 	// IfNotFound lets the failed step's lookup settle an unknown outcome: the worker calls again only if the lookup
 	// succeeds and finds nothing. It excludes the other options. See Eligibility.IfNotFoundAllowed.
 	IfNotFound bool
+
+	// ForgetSignals is required with Payload if the workflow has received a signal: see Eligibility.Signalled. The
+	// workflow then starts over as if it had received none, and could pay what a signal has withdrawn.
+	ForgetSignals bool
 }
 
 // ResolveOptions are the options of [Client.Resolve].
@@ -63,7 +67,8 @@ func atMostOne[T any](options []T) (o T, err error) {
 	return o, fmt.Errorf("%d values of %T were passed: set all options in one", len(options), o)
 }
 
-// Cancel stops a running execution. A call in progress may still be applied. Pass at most one CancelOptions.
+// Cancel stops a running execution. A call in progress may still be applied. With CancelOptions.IfMatch, it also ends a
+// failed one whose effect is partial or unknown, as [Client.Erase] requires. Pass at most one CancelOptions.
 func (c *Client) Cancel(ctx context.Context, id, reason string, options ...CancelOptions) (Execution, error) {
 	o, err := atMostOne(options)
 	if err != nil {
@@ -87,7 +92,7 @@ func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) er
 }
 
 func (o ReplayOptions) request(path string) request {
-	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey, IfNotFound: o.IfNotFound}
+	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey, IfNotFound: o.IfNotFound, ForgetSignals: o.ForgetSignals}
 	if len(o.Payload) > 0 {
 		body.Payload = o.Payload
 	}

@@ -8,7 +8,7 @@
 //	reconciler.go  dead letter, age or failure ─▶ read the claim ─▶ transition, or resend
 //	due.go         which running executions the reconciler checks, and in which order
 //	command.go     operator's command ─▶ read ─▶ decide ─▶ conditional write
-//	erase.go       erase ─▶ cancel if failed ─▶ rewrite the claim, then the execution ─▶ remove the messages
+//	erase.go       erase ─▶ cancel if failed, unless half done ─▶ rewrite the claim, then the execution ─▶ remove the messages
 //	signal.go      signal ─▶ outbox entry ─▶ write the claim ─▶ wake the workflow ─▶ delete the entry
 //
 // This package applies the decisions of internal/core/execution (E1 to E3, E7 to E9) and

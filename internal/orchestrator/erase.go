@@ -20,7 +20,7 @@ import (
 const EraseTimeout = 2 * time.Minute
 
 // Erase removes the data of a finished or failed execution and of its children, and their messages (claim/C35). It
-// cancels a failed execution first, if match accepts its version. A repeat finishes an interrupted erase.
+// cancels a failed execution first, if match accepts its version and it is not half done. A repeat finishes an interrupted erase.
 func (o *Orchestrator) Erase(ctx context.Context, id string, by execution.Operator, match Precondition) (_ execution.Stored, warnings []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, EraseTimeout)
 	defer cancel()
@@ -45,16 +45,30 @@ func (o *Orchestrator) Erase(ctx context.Context, id string, by execution.Operat
 	return stored, warnings, err
 }
 
+var errHalfDone = fmt.Errorf("%w: finish it, or undo its steps and cancel it first, with its ETag in If-Match as taskctl cancel does", claim.ErrHalfDone)
+
 // erasing is one call of Erase.
 type erasing struct {
 	*Orchestrator
 	record claim.Erasure
 }
 
-// stop rejects a running execution, and cancels a failed one.
+// stop rejects a running or half-done execution, and cancels any other failed one.
 func (x erasing) stop(ctx context.Context, id string, match Precondition) (execution.Stored, error) {
 	by := execution.Operator{Name: x.record.By, Reason: x.record.Reason}
-	stored, _, err := x.operate(ctx, id, x.plainOperation("erase", execution.StopForErase, by, match))
+	rule := func(e execution.Execution, by execution.Operator, now time.Time) (execution.Change, execution.Decision, error) {
+		halfDone, c, err := x.halfDone(ctx, e)
+		if halfDone && err == nil {
+			var cancelled bool
+			cancelled, err = x.barredByCancel(ctx, e, c)
+			halfDone = !cancelled
+		}
+		if err != nil || halfDone {
+			return refuse(err, errHalfDone)
+		}
+		return execution.StopForErase(e, by, now)
+	}
+	stored, _, err := x.operate(ctx, id, x.plainOperation("erase", rule, by, match))
 	if err != nil {
 		return stored, err
 	}
@@ -83,6 +97,8 @@ func (x erasing) task(ctx context.Context, id string, match Precondition) (none 
 	c, err := x.Claims.Erase(ctx, id, x.record)
 	if errors.Is(err, claim.ErrUnfinished) {
 		return none, Rejection{WrongState, fmt.Sprintf("cannot erase execution %q yet: a worker still holds its task: repeat the erase when its call has ended or its lease has expired", id)}
+	} else if errors.Is(err, claim.ErrHalfDone) {
+		return none, Rejection{WrongState, fmt.Sprintf("cannot erase execution %q: its claim is that of another run or task, and %v: resolve that task first", id, claim.ErrHalfDone)}
 	} else if ignoreNotFound(err) != nil {
 		return none, err
 	}

@@ -40,6 +40,9 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	}
 	change, decision, err := decideReplay(r, by, req)
 	if decision == execution.Transition {
+		if r.Signalled() && !req.ForgetSignals {
+			return execution.Change{}, execution.Refusal, deadletter.ErrForgetsSignals
+		}
 		change.Repair(e, req.Payload, request)
 	}
 	return change, decision, err

@@ -22,6 +22,7 @@ type ReplayOptions struct {
 	IfNotFound           bool // call again only if the step's lookup finds nothing; excludes the other options
 	NewKey               bool
 	Payload              jsontext.Value // if set, it replaces the payload (claim/C20)
+	ForgetSignals        bool           // accept that the workflow starts over without its signals (deadletter/O13)
 	DryRun               bool           // change nothing, but return the error that a real replay would return
 }
 

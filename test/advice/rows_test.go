@@ -297,6 +297,9 @@ var rows = []row{
 	{"signalled after its failure, replayed", onBoth, story{
 		signalledLate, follow(HasUnreadSignals, ReadOn), follow(CauseFixed, Replay, fixed),
 	}, completed, "remind"},
+	{"signalled after its failure, repaired", onBoth, story{
+		signalledLate, follow(PayloadWrong, Repair, fixed), follow(AwaitsSignal, Signal),
+	}, completed, "remind:office"},
 	{"signalled after its failure, given up", onQueue, story{
 		signalledLate, follow(HasUnreadSignals, ReadOn), follow(NotWanted, Cancel), never(HasUnreadSignals, ReadOn),
 	}, cancelled, ""},

@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/operate/advice"
 	ops "oneeffect/internal/operate/operator"
 	"oneeffect/internal/queue/deadletter"
 	"oneeffect/internal/queue/decoder"
@@ -46,7 +49,15 @@ func (o *operator) names(text, facts string) {
 	}
 }
 
-// A bulk replay does not start a task over that has received a signal, read or not (deadletter/O13).
+// needsForgetSignals checks that a replay fails and names the flag. A dry run need not fail.
+func (o *operator) needsForgetSignals(line string) {
+	o.t.Helper()
+	if ok, out := o.run(line + o.source.flags); ok && !strings.Contains(line, "--dry-run") || !strings.Contains(out, "--forget-signals") {
+		o.t.Fatalf("%s: want a refusal that names --forget-signals, got:\n%s", line, out)
+	}
+}
+
+// A task that has received a signal, read or not, starts over only by itself and on request (deadletter/O13).
 func TestSignals_BulkReplayLeavesASignalledTask(t *testing.T) {
 	unread := then(exclusive(), deploy("=read charge @withdraw"), step("charge", rejects), placed, run("taskctl signal 7 withdraw VALUE"))
 	for name, incident := range map[string]event{"read": signalledAndStale, "unread": unread} {
@@ -54,15 +65,17 @@ func TestSignals_BulkReplayLeavesASignalledTask(t *testing.T) {
 			playing(t, story{incident, fixed}, func(o *operator) {
 				for _, selection := range []string{"--all", "--failure DownstreamRejected --verdict inert"} {
 					o.shows("taskctl dead-letters replay "+selection+" --new-key --reason fixed", "skipped 1", "signals")
+					o.shows("taskctl dead-letters replay "+selection+" --new-key --forget-signals --reason fixed", "skipped 1", "signals")
+				}
+				for _, one := range []string{"7 --dry-run", "--key 7", "7"} {
+					o.needsForgetSignals("taskctl dead-letters replay " + one + " --new-key --reason fixed")
 				}
 				time.Sleep(moment)
 				if o.shows("taskctl get 7", failed); o.effects() != "read" {
 					o.t.Errorf("got the effects %q, want only the first read", o.effects())
 				}
 				for _, one := range []string{"7 --dry-run", "--key 7 --dry-run", "7"} {
-					out := o.shows("taskctl dead-letters replay "+one+" --new-key --reason fixed", "replayed")
-					warning, _, _ := strings.Cut(out, "replayed")
-					o.names(warning, `warning & starts over & "withdraw"`)
+					o.shows("taskctl dead-letters replay "+one+" --new-key --forget-signals --reason fixed", "replayed")
 				}
 			})
 		})
@@ -75,6 +88,50 @@ func TestSignals_BulkCorrectionLeavesASignalledTask(t *testing.T) {
 		if time.Sleep(moment); o.effects() != "" {
 			o.t.Errorf("got the effects %q, want none", o.effects())
 		}
+	})
+}
+
+// A repair needs the same request, on either source (deadletter/O13).
+func TestSignals_RepairNeedsTheFlag(t *testing.T) {
+	for _, from := range onBoth {
+		t.Run(from.name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, from, func(w *world) {
+				o := &operator{world: w}
+				then(signalledLate, fixed)(o)
+				const repair = "taskctl dead-letters replay 7 --payload '@FILE' --reason fixed"
+				for _, line := range []string{repair + " --dry-run", repair} {
+					o.needsForgetSignals(line)
+				}
+				if time.Sleep(moment); o.effects() != "" {
+					o.t.Errorf("got the effects %q, want none", o.effects())
+				}
+				o.shows(repair + " --forget-signals")
+				o.await("the repaired step", func() bool { return o.effects() == "remind:office" })
+			})
+		})
+	}
+}
+
+// An edit in another tool cannot ask to forget signals, so the worker dead-letters it (claim/C33).
+func TestSignals_EditedResubmitIsAConflict(t *testing.T) {
+	playing(t, story{signalledLate, fixed}, func(o *operator) {
+		bus := o.ServiceBusSDK("portal")
+		receiver, err := bus.NewReceiverForQueue("orders", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
+		o.Must(err)
+		letters, err := receiver.PeekMessages(o.Context(), 1, nil)
+		o.Must(err)
+		sender, err := bus.NewSender("orders", nil)
+		o.Must(err)
+		edited := letters[0].Message()
+		edited.Body = []byte(repaired)
+		o.Must(sender.SendMessage(o.Context(), edited, nil))
+		if time.Sleep(moment); o.effects() != "" {
+			o.t.Fatalf("got the effects %q, want none", o.effects())
+		}
+		o.command = "taskctl get 7" + o.source.flags
+		follow(advice.Corrects, advice.Replay).play(o)
+		o.await("the corrected step", func() bool { return o.effects() == "remind:office" })
 	})
 }
 

@@ -108,7 +108,7 @@ func (s *system) signedIn() {
 	b.until(`location.pathname === "/executions/letter-9" && document.querySelector("h1 .status.failed")`)
 	b.says("form.who", "grace")
 	if forms := evaluate[int](b, `document.querySelectorAll("form.act").length`); forms != 3 {
-		s.t.Errorf("an operator is offered %d forms, want resolve, discard and erase", forms)
+		s.t.Errorf("an operator is offered %d forms, want resolve, discard and the cancel that an erase needs", forms)
 	}
 	b.until(`document.querySelector("#live.on")`) // the event stream is authenticated too
 	if kept := evaluate[string](b, "document.cookie"); kept != "" {

@@ -33,8 +33,12 @@ func TestErase_CoversTheChildrenOfEveryRoundAndLevel(t *testing.T) {
 					}
 					s.expectPage(child, "!/find/erase")
 				}
+				if err := s.worker.Erase(s.Context(), oneeffect.Ref{Key: ada, MessageType: "tour"}); !errors.Is(err, claim.ErrHalfDone) {
+					t.Errorf("erase of the failed parent: got %v, want a rejection because of its effect", err)
+				}
+				manager := claim.Manager{Store: s.conns.Cosmos.Claims(), Timeout: time.Minute}
+				s.Must(manager.RequestStop(s.Context(), parent, claim.Cancellation{})) // it leaves the children to the erase
 				if interrupted {
-					manager := claim.Manager{Store: s.conns.Cosmos.Claims(), Timeout: time.Minute}
 					_, err := manager.Erase(s.Context(), parent, claim.Erasure{})
 					s.Must(err)
 				}

@@ -63,6 +63,7 @@ func TestErase_RepeatContinuesTheSweep(t *testing.T) {
 			h.crowd()
 			h.submit(ada, stayOf(ada))
 			h.end(ada, "fails")
+			h.giveUp(ada)
 			first := h.eraseInParts(ada)
 			h.expectGone(ada)
 			// A finished erase leaves no bookmark, so the next one reads everything again.

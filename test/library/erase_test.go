@@ -146,6 +146,30 @@ func (h *hotel) end(guest, how string) {
 	time.Sleep(time.Second)
 }
 
+// giveUp checks that a task which has failed half done cannot be erased, and cancels it. It leaves any other task.
+func (h *hotel) giveUp(guest string) {
+	h.t.Helper()
+	cancel := func() error { return h.worker.Cancel(h.Context(), oneeffect.Ref{Key: guest, MessageType: "stay"}) }
+	if h.api != nil {
+		e, err := h.api.Get(h.Context(), h.ids[guest])
+		if h.Must(err); e.Status != client.Failed {
+			return
+		}
+		cancel = func() error {
+			_, err := h.api.Cancel(h.Context(), e.ExecutionID, "given up", client.CancelOptions{IfMatch: e.Response.ETag})
+			return err
+		}
+	} else if h.claim(guest).Status != claim.StatusFailed {
+		return
+	}
+	before := len(h.search(guest))
+	err := h.erase(guest)
+	if rejected := errors.Is(err, oneeffect.ErrEraseRejected) || errors.Is(err, client.ErrNotPossible); !rejected || !strings.Contains(err.Error(), "cancel") || len(h.search(guest)) != before {
+		h.t.Fatalf("the erase of a half-done task returns %v, and leaves %q of %d places", err, h.search(guest), before)
+	}
+	h.Must(cancel())
+}
+
 func (h *hotel) erase(guest string) error {
 	if h.api == nil {
 		return h.worker.Erase(h.Context(), oneeffect.Ref{Key: guest, MessageType: "stay"})
@@ -205,13 +229,15 @@ func TestErase_LeavesNothingOfTheTask(t *testing.T) {
 						h.t.Errorf("the erase of a waiting task: %v", err)
 					}
 					h.end(ada, how)
-					before, copies, others, logged := h.claim(ada), h.copies(ada), len(h.search(grace)), h.Log.String()
+					before, copies, others := h.claim(ada), h.copies(ada), len(h.search(grace))
 					if len(copies) == 0 || others < 3 {
 						h.t.Fatalf("the search finds only %d messages and %d places", len(copies), others)
 					}
+					h.giveUp(ada)
+					logged := h.Log.String()
 					h.Must(h.erase(ada))
 					h.expectGone(ada)
-					if source != hotelTasks && how != "completes" { // Worker.Erase warns once of a half-done task
+					if source != hotelTasks && how != "completes" { // Worker.Erase warns once of a cancelled task with an effect
 						warning := strings.TrimPrefix(h.Log.String(), logged)
 						if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, before.Effect()) || strings.Contains(warning, ada) {
 							h.t.Errorf("want one warning with the effect %s and without the key, got %q", before.Effect(), warning)
@@ -244,6 +270,7 @@ func TestErase_RepeatFinishesAfterAnyFailedRequest(t *testing.T) {
 				guest := fmt.Sprint(ada, n)
 				h.submit(guest, stayOf(guest))
 				h.end(guest, "fails")
+				h.giveUp(guest)
 				rule := h.Arm(control.Rule{Match: control.Match{Service: "cosmos", Client: eraser}, Nth: n + 1, Do: "answer", Status: 403})
 				failed = h.erase(guest) != nil
 				h.Disarm(rule)
@@ -262,6 +289,7 @@ func TestErase_ReportsMessagesThatRemain(t *testing.T) {
 		withHotel(t, source, func(h *hotel) {
 			h.submit(ada, stayOf(ada))
 			h.end(ada, "fails")
+			h.giveUp(ada)
 			rule := h.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "cancel-scheduled"}, Do: "answer", Condition: "amqp:unauthorized-access"})
 			if err := h.erase(ada); err == nil || len(h.search(ada)) != 1 {
 				h.t.Fatalf("with a timer that stays: %v, and %q", err, h.search(ada))
@@ -331,6 +359,7 @@ func TestErase_CoversAFanOutOrOneOfItsTasks(t *testing.T) {
 				h.t.Errorf("the erase of a running parent's child: %v", err)
 			}
 			h.end(ada, how)
+			h.giveUp(ada)
 			before, err := h.api.Get(h.Context(), "group")
 			h.Must(errors.Join(err, h.erase(ada), h.erase(ada)))
 			h.expectGone(ada)
@@ -340,6 +369,7 @@ func TestErase_CoversAFanOutOrOneOfItsTasks(t *testing.T) {
 			}
 
 			h.ids[grace] = "group"
+			h.giveUp(grace)
 			h.Must(errors.Join(h.erase(grace), h.erase(grace), h.erase(ada)))
 			_, err = h.api.Submit(h.Context(), s)
 			h.Must(err)

@@ -76,15 +76,16 @@ func TestExclusive_RefusesAReadFromAnEarlierRound(t *testing.T) {
 
 // The erase of a task whose call can no longer take effect does not block its key (exclusive/X10).
 func TestExclusive_LateEraseBlocksNothing(t *testing.T) {
-	for name, cancels := range map[string]bool{"failed": false, "cancelled": true} {
+	for name, early := range map[string]bool{"cancelled late": false, "cancelled early": true} {
 		t.Run(name, func(t *testing.T) {
 			inBranch(t, func(b *branch) {
 				b.open(perAccount)
 				b.submit("1", "a lose")
-				if cancels {
+				if early {
 					b.Must(b.worker.Cancel(b.Context(), b.ref("1")))
 				}
 				b.pass(claim.DefaultReplayDelay + time.Minute)
+				b.Must(b.worker.Cancel(b.Context(), b.ref("1")))
 				b.Must(b.worker.Erase(b.Context(), b.ref("1")))
 				b.submit("2", "a second")
 				b.want("lose second", "CANCELLED", done)

@@ -83,10 +83,8 @@ func TestExclusive_CancelWaitsForWhatMayStillAct(t *testing.T) {
 				b.open(perAccount)
 				b.submit("1", script(c.holder))
 				b.submit("2", "a second")
-				if c.erase {
+				if b.Must(b.worker.Cancel(b.Context(), b.ref("1"))); c.erase {
 					b.Must(b.worker.Erase(b.Context(), b.ref("1")))
-				} else {
-					b.Must(b.worker.Cancel(b.Context(), b.ref("1")))
 				}
 				if c.delays {
 					b.pass(20 * time.Minute)

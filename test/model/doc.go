@@ -251,7 +251,7 @@
 //   - A worker with the option calls at most one step of a claim without a key in each attempt, and none if the key is empty.
 //   - No task continues from a read that the other task has outdated.
 //   - A task that has done nothing has no key once its expired message is dead-lettered, and no erase blocks a free key.
-//   - An erase by label, which removes the labels in a later write, never cancels a half-done task.
+//   - No erase cancels a half-done task. An erase by label removes the labels in a later write.
 //   - A claim never denies a call that its task has made, and a waiter is never in doubt.
 //   - A waiter fails if and only if it has waited its limit for one holder, or a day in all since its last replay. Time
 //     is not part of a state: in one scenario, each late delivery also comes behind a new holder, after a day, and as a replay.

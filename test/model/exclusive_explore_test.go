@@ -303,7 +303,7 @@ func (x *keySearch) expandTask(r rival, t rivalState) {
 				t.doubtful, t.inFlight, t.operating = false, false, false
 			}
 			s.require(!erases || !looksFree(c, t.aged) || looksFree(v, false), eraseBlocksAgain)
-			s.require(action != erasesByLabel || !c.HalfDone(), halfDoneErased)
+			s.require(!erases || !c.HalfDone(), halfDoneErased)
 			s.setClaim(r, v, !v.held)
 		})
 	}

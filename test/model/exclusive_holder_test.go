@@ -15,7 +15,7 @@ import (
 const (
 	expiredKeepsKey  = "a task that has done nothing keeps its key after its message has expired"
 	eraseBlocksAgain = "an erase blocks a key that was free"
-	halfDoneErased   = "an erase by label cancels a half-done task"
+	halfDoneErased   = "an erase cancels a half-done task"
 )
 
 var (

@@ -311,6 +311,16 @@ var executionMutants = []mutant{
 		"../test/advice.TestSignals_BulkReplayLeavesASignalledTask",
 	},
 	{
+		"O13", "a start-over forgets a signal unasked", "queue/deadletter/decision.go",
+		`m.forgetsSignals(o) && !o.ForgetSignals`, `false`,
+		"../test/advice.TestSignals_BulkReplayLeavesASignalledTask",
+	},
+	{
+		"O13", "the repair of an execution forgets a signal unasked", "orchestrator/repair.go",
+		`r.Signalled() && !req.ForgetSignals`, `false`,
+		"operate/api.TestRepair_SaysHowToSendAnEarlierSignalAgain",
+	},
+	{
 		"O13", "a replay forgets a signal that has arrived meanwhile", "core/claim/nextrepair.go",
 		`write && current.SignalCount() > signals`, `false`,
 		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",

@@ -54,12 +54,27 @@ var repairMutants = []mutant{
 	},
 	{
 		"C35", "an erase cancels a waiting task", "core/claim/erase.go",
-		`if current.Status == StatusInProgress {`, `if false {`,
+		`case c.Status == StatusInProgress:`, `case false:`,
 		"core/claim.TestErase_RejectsAnUnfinishedTask",
 	},
 	{
+		"C35", "an erase cancels a half-done task", "core/claim/erase.go",
+		`case c.HalfDone() && !c.CancelRequested:`, `case false:`,
+		"core/claim.TestErase_RejectsAHalfDoneTask",
+	},
+	{
+		"C35", "an erase cancels a half-done execution", "orchestrator/erase.go",
+		`if err != nil || halfDone {`, `if err != nil || halfDone && false {`,
+		"operate/api.TestErase_RejectsAHalfDoneExecution",
+	},
+	{
+		"C33", "an edited resubmit forgets a signal", "core/claim/repair.go",
+		`req.Resubmitted && old.SignalCount() > 0 &&`, `false &&`,
+		"../test/advice.TestSignals_EditedResubmitIsAConflict",
+	},
+	{
 		"C44", "an erase by label cancels a half-done task", "core/claim/erase_labels.go",
-		`case c.HalfDone():`, `case false:`,
+		`return c.CheckErase()`, `return nil`,
 		"core/claim.TestEraseByLabels_LeavesWhatNeedsAPerson",
 	},
 	{

@@ -210,7 +210,7 @@ func (c taskctl) replay(order string, o replay) error {
 }
 
 func (c taskctl) sendReplay(l deadletter.Message, o replay) error {
-	options := deadletter.ReplayOptions{Reason: "test", Asserted: o.asserted, IfNotFound: o.ifNotFound, NewKey: o.newKey, ReplayDelay: orchestratorsvc.Defaults().ReplaySettle}
+	options := deadletter.ReplayOptions{Reason: "test", Asserted: o.asserted, IfNotFound: o.ifNotFound, NewKey: o.newKey, ForgetSignals: o.forgetSignals, ReplayDelay: orchestratorsvc.Defaults().ReplaySettle}
 	if o.payload != "" {
 		options.Body = []byte(o.payload)
 	}

@@ -35,6 +35,7 @@ type report struct {
 type replay struct {
 	asserted, newKey bool
 	ifNotFound       bool
+	forgetSignals    bool
 	payload          string
 }
 
@@ -114,7 +115,7 @@ func (o apiOperator) show(order string) report {
 }
 
 func (o apiOperator) replay(order string, r replay) error {
-	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, IfNotFound: r.ifNotFound, NewKey: r.newKey, Payload: []byte(r.payload)})
+	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, IfNotFound: r.ifNotFound, NewKey: r.newKey, ForgetSignals: r.forgetSignals, Payload: []byte(r.payload)})
 	return err
 }
 

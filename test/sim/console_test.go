@@ -275,7 +275,7 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		m, err := l.Replay(o)
 		if errors.Is(err, deadletter.ErrSuperseded) {
 			// Another operator's repair has not started. As the error advises, repair the task with the payload that should run.
-			o.Body = l.Body
+			o.Body, o.ForgetSignals = l.Body, true
 			m, err = l.Replay(o)
 		}
 		if err == nil {

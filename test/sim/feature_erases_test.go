@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/journal"
 	"oneeffect/internal/operate/operator"
 )
 
@@ -41,6 +42,9 @@ func init() {
 // eraseAndCheck erases a task twice. The first time, Cosmos DB fails after the given number of requests.
 func (s *simulation) eraseAndCheck(task string, before *document, requests int) {
 	effects := len(s.vendor.entries(task))
+	if before.Status == "FAILED" && !before.CancelRequested && (before.effect == journal.EffectPartial || before.effect == journal.EffectUnknown) {
+		s.cancelHalfDone(task, before.ID)
+	}
 	rule := s.Arm(control.Rule{Match: control.Match{Service: "cosmos"}, Nth: requests + 1, Do: "answer", Status: http.StatusForbidden})
 	_ = s.erase(task) // the repeat must finish it
 	s.Disarm(rule)
@@ -66,6 +70,28 @@ func (s *simulation) eraseAndCheck(task string, before *document, requests int) 
 	empty := after.Workflow == nil && len(after.Steps)+len(after.Signals)+len(after.Attempts)+len(after.Labels)+len(after.Progress) == 0
 	s.expect(checkErased, err == nil && after.Stopped() && empty && after.Effect() == before.effect && len(s.vendor.entries(task)) == effects,
 		"%s had the effect %s, and after its erase has the claim %+v (%v)", task, before.effect, after, err)
+}
+
+// cancelHalfDone checks that an erase rejects a half-done task, and then cancels it as the error advises.
+func (s *simulation) cancelHalfDone(task, claimID string) {
+	ctx := context.Background()
+	current, err := s.db.Claims().Record(claimID).Read(ctx)
+	if err != nil || current.Claim.CheckErase() == nil { // the erase of its parent has ended it since
+		return
+	}
+	err = s.erase(task)
+	s.expect(checkErased, err != nil && strings.Contains(err.Error(), "cancel"), "the erase of the half-done %s returns %v", task, err)
+	if s.plan.has(existingQueue) {
+		op := s.taskOperator()
+		if op.Fleet, err = s.db.Fleet(ctx); err == nil {
+			_, err = op.Cancel(ctx, claimID, operator.CancelRequest{Reason: "undone"})
+		}
+		s.expect(checkErased, err == nil, "cancel %s: %v", task, err)
+		return
+	}
+	stored, err := s.db.Executions().LoadPrimary(ctx, task)
+	status := s.callAPI(http.MethodPost, "/v1/executions/"+task+"/cancel", `{"reason":"undone"}`, string(stored.ETag))
+	s.expect(checkErased, err == nil && status == http.StatusOK, "cancel %s: %d %v", task, status, err)
 }
 
 // eraseAllAndCheck erases the tasks that have never been repaired by their label, twice (claim/C44). The first time,

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -102,7 +103,12 @@ func (s *simulation) attendChange(ctx context.Context, l deadletter.Message) {
 	case f.tries > maxChangeTries, !continues && change.Remedy == cancelsChange:
 		s.cancelChange(change.ClaimID)
 	case !continues:
-		_, err := s.accountsOperator().Erase(ctx, operator.EraseRequest{Reason: "requested", ClaimsOnly: true}, c.ID)
+		op, request := s.accountsOperator(), operator.EraseRequest{Reason: "requested", ClaimsOnly: true}
+		_, err := op.Erase(ctx, request, c.ID)
+		if errors.Is(err, claim.ErrHalfDone) { // as the error advises
+			s.cancelChange(change.ClaimID)
+			_, err = op.Erase(ctx, request, c.ID)
+		}
 		s.didToChange(erasesChange, c.ID, err)
 	case l.OfAnotherRun():
 		s.replayChange(ctx, l, deadletter.ReplayOptions{})
@@ -114,10 +120,10 @@ func (s *simulation) attendChange(ctx context.Context, l deadletter.Message) {
 		s.replayChange(ctx, l, deadletter.ReplayOptions{Asserted: true})
 	case change.Remedy == repairsChange && !isChild && len(c.Repairs) == 0 && l.Repairable() == nil:
 		other := accountNames[(slices.Index(accountNames, change.Account)+1)%len(accountNames)]
-		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "corrected", Body: changePayload{Name: name, Account: other}.body()})
+		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "corrected", Body: changePayload{Name: name, Account: other}.body(), ForgetSignals: true})
 		s.didToChange(repairsChange, c.ID, undone(done, err))
 	case l.CanStartOver():
-		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "advised", NewKey: true})
+		done, err := s.accountsOperator().Replay(ctx, selected, deadletter.ReplayOptions{Reason: "advised", NewKey: true, ForgetSignals: true})
 		s.didToChange(restartsChange, c.ID, undone(done, err))
 	default:
 		s.replayChange(ctx, l, deadletter.ReplayOptions{NewKey: c.NewKeyAllowed()})

@@ -37,6 +37,7 @@ type queueRepairPlan struct{ Tasks []string }
 // queueRepairer is the state of the feature queueRepairs.
 type queueRepairer struct {
 	decided sync.Map // by task: the failed run that the operator has decided to repair
+	chosen  sync.Map // by task: the time by which its last repair was recorded, if it was
 	sent    []sentRepair
 }
 
@@ -78,6 +79,14 @@ func init() {
 
 func (p *plan) repairsOnQueue(task string) bool {
 	return slices.Contains(planned[queueRepairPlan](p).Tasks, task)
+}
+
+// precedesRepair reports whether the operator has repaired a signal's task since the signal was first sent. No worker
+// may have started that repair yet.
+func (s *simulation) precedesRepair(sent sentSignal) bool {
+	chosen, _ := stateOf[queueRepairer](s).chosen.Load(sent.Task)
+	at, repaired := chosen.(time.Time)
+	return repaired && !sent.first.After(at)
 }
 
 // repairedPayload returns a task's payload after the given number of repairs.
@@ -129,7 +138,8 @@ func (o *advisedOperator) repairQueued(r taskReport) bool {
 	bus := &repairBus{Bus: op.Bus, s: o.simulation, old: letters[n], fate: fate}
 	op.Bus = bus
 	body := o.plan.message(r.id, o.plan.repairedPayload(r.id, r.repairs+1)).Body
-	progress, err := op.Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{letters[n].ID}}}, deadletter.ReplayOptions{Reason: "corrected", Body: body})
+	progress, err := op.Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{letters[n].ID}}}, deadletter.ReplayOptions{Reason: "corrected", Body: body, ForgetSignals: true})
+	state.chosen.Store(r.id, time.Now())
 	o.note(fate, r.id, fmt.Sprintf("%+v %v", progress, err), 0)
 	if bus.lost {
 		if fate == repairDiscarded {

@@ -24,7 +24,7 @@ func (o *advisedOperator) repair(r taskReport) bool {
 	payload := o.plan.repairedPayload(r.id, r.repairs+1)
 	o.actedOn(repairs, r.id)
 	o.act(repairsPayload, r, func() bool {
-		return apiConsole{o.simulation}.post("/v1/executions/"+r.id+"/replay", `{"reason":"corrected","payload":`+payload+`}`)
+		return apiConsole{o.simulation}.post("/v1/executions/"+r.id+"/replay", `{"reason":"corrected","forgetSignals":true,"payload":`+payload+`}`)
 	})
 	return true
 }

@@ -1,13 +1,16 @@
 package sim
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // signalRepeats is the feature that sends accepted signals again, like a webhook sender that has missed the
 // response.
 const signalRepeats = "signal-repeats"
 
-// checkRepeat names the check that an accepted signal succeeds when it is sent again with the same key. Another check,
-// checkSignal, requires that it is stored only once.
+// checkRepeat names the check that an accepted signal succeeds when it is sent again with the same key, unless a repair
+// has made its task forget it. Another check, checkSignal, requires that it is stored only once.
 const checkRepeat = "REPEAT"
 
 const (
@@ -56,5 +59,7 @@ func (s *simulation) repeatSignal(n int, sent sentSignal) {
 	unavailable := refusal == "" && (s.plan.causes(azureFails) || !s.recovered.Load())
 	// A lagging Cosmos DB replica may still show the claim as failed, as it was before the signal.
 	stale := s.plan.claimsLag() && !s.recovered.Load()
-	s.expect(checkRepeat, succeeded || unavailable || stale, "%s: %s of %s fails: %s", occasion, sent.Value, sent.Task, refusal)
+	// A success would tell the sender that the repaired workflow has the signal.
+	forgotten := s.precedesRepair(sent) && strings.Contains(refusal, "another key")
+	s.expect(checkRepeat, succeeded || unavailable || stale || forgotten, "%s: %s of %s fails: %s", occasion, sent.Value, sent.Task, refusal)
 }

@@ -107,11 +107,13 @@
 //	     outlasts the task's last timer, and drops every later message, whatever its payload.
 //	C33  On an existing queue, a repair is recorded in the claim before it is sent. No other body then starts
 //	     the next run, until a later repair replaces the record, or a resolve ends the right to a repair.
+//	     Without that record, no edited message repairs a task that has received a signal.
 //	C34  A large result is stored before its claim refers to it, and is extended before any write that
 //	     would let the unfinished claim outlast it by more than ValueSlack. A step reads the bytes that
 //	     were recorded. If they are too large or gone, it sends nothing, and their step never runs again.
 //	C35  An erase succeeds only if the claim is COMPLETED or CANCELLED: it cancels a failed task, and rejects
-//	     an unfinished one. The erased claim has none of the task's data, and no later write restores any.
+//	     an unfinished one. It also rejects a failed one whose effect is partial or unknown, until that is
+//	     cancelled. The erased claim has none of the task's data, and no later write restores any.
 //	     Its effect, fingerprints and retention stay, so a duplicate makes no call.
 //	C36  A parent stores its list of children before it creates their claims, and stores that they exist
 //	     before it sends any. No claim of a child is created after that, so no child runs twice. The step

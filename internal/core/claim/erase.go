@@ -15,8 +15,23 @@ import (
 // Erasure records who has erased a task's data, and why.
 type Erasure = wire.Erasure
 
-// ErrUnfinished rejects the erase of a task that is running or waiting.
-var ErrUnfinished = errors.New("it has not finished")
+// The errors with which an erase rejects a task.
+var (
+	ErrUnfinished = errors.New("it has not finished")
+	ErrHalfDone   = errors.New("it has failed with a partial or unknown effect")
+)
+
+// CheckErase returns an error if only a cancel may end the task (C35). A half-done task needs its claim to be finished or
+// undone.
+func (c *Claim) CheckErase() error {
+	switch {
+	case c.Status == StatusInProgress:
+		return ErrUnfinished
+	case c.HalfDone() && !c.CancelRequested:
+		return ErrHalfDone
+	}
+	return nil
+}
 
 // reasonCancelled is the reason of the Failure that stores the effect of an erased task which has never failed.
 const reasonCancelled = "Cancelled"
@@ -24,8 +39,8 @@ const reasonCancelled = "Cancelled"
 // StopForErase decides on the first write of an erase, which cancels a failed task (C35). age is the time since the
 // claim's last write.
 func StopForErase(current Claim, age time.Duration, e Erasure, owner string, p Policy) (next Claim, write bool, err error) {
-	if current.Status == StatusInProgress {
-		return current, false, ErrUnfinished
+	if err := current.CheckErase(); err != nil {
+		return current, false, err
 	}
 	next, write = Stop(current, age, Cancellation{By: e.By, Reason: e.Reason, At: e.At, IdleSeconds: int(age / time.Second)}, owner, p)
 	return next, write, nil
@@ -78,7 +93,7 @@ func Erase(c Claim, age time.Duration, e Erasure) (next Claim, write bool, err e
 func ErasedMessageID(id string) string { return digest([]byte(id)) }
 
 // Erase cancels a failed task, removes a finished task's data from the claims container, and returns its claim (C35).
-// The error wraps ErrUnfinished, or message.ErrNotFound if there is no claim. A repeat finishes an interrupted call.
+// The error wraps that of CheckErase, or message.ErrNotFound if there is no claim. A repeat finishes an interrupted call.
 func (m *Manager) Erase(ctx context.Context, id string, e Erasure) (Claim, error) {
 	return m.EraseByLabels(ctx, id, e, nil)
 }

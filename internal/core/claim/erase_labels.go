@@ -7,26 +7,19 @@ import (
 	"time"
 )
 
-// The errors with which an erase by label rejects a task, in addition to ErrUnfinished.
-var (
-	ErrHalfDone    = errors.New("it has failed with a partial or unknown effect")
-	ErrOtherLabels = errors.New("it no longer has the labels")
-)
+// ErrOtherLabels rejects a task in an erase by label.
+var ErrOtherLabels = errors.New("it no longer has the labels")
 
-// CheckEraseByLabels returns an error if an erase of all tasks with these labels must leave this one (C44). No person
-// has looked at the task, so it must not be half done. Without labels, it returns nil.
+// CheckEraseByLabels returns an error if an erase of all tasks with these labels must leave this one (C44).
+// Without labels, it returns nil.
 func (c *Claim) CheckEraseByLabels(labels map[string]string) error {
 	switch {
 	case len(labels) == 0, c.Erasure != nil:
 		return nil
 	case !c.HasLabels(labels): // a repair has given it another payload
 		return ErrOtherLabels
-	case c.Status == StatusInProgress:
-		return ErrUnfinished
-	case c.HalfDone():
-		return ErrHalfDone
 	}
-	return nil
+	return c.CheckErase()
 }
 
 // RemoveLabels decides on the last write of an erase by label (C44). age is the time since the claim's last write.

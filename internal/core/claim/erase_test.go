@@ -46,3 +46,19 @@ func TestErase_RejectsAnUnfinishedTask(t *testing.T) {
 		t.Errorf("write %t, error %v", write, err)
 	}
 }
+
+// An erase ends no task that may be half done, unless an operator has cancelled it (claim/C35).
+func TestErase_RejectsAHalfDoneTask(t *testing.T) {
+	for effect, want := range map[string]error{
+		journal.EffectPartial: ErrHalfDone, journal.EffectUnknown: ErrHalfDone, journal.EffectNone: nil, journal.EffectCompensated: nil,
+	} {
+		c := Claim{Status: StatusFailed, Journal: journal.Journal{Failure: &journal.Failure{Outcome: effect}}}
+		if _, write, err := StopForErase(c, 0, Erasure{}, "operator", Policy{}); write != (want == nil) || !errors.Is(err, want) {
+			t.Errorf("%s: write %t, error %v", effect, write, err)
+		}
+		c.CancelRequested = true
+		if _, write, err := StopForErase(c, 0, Erasure{}, "operator", Policy{}); !write || err != nil {
+			t.Errorf("%s, after a cancel: write %t, error %v", effect, write, err)
+		}
+	}
+}

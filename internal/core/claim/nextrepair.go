@@ -70,7 +70,7 @@ func ChooseRepair(current *Claim, age time.Duration, run int, body []byte) (next
 }
 
 // RecordRepair applies ChooseRepair to the stored claim. Send the repair only if it succeeds. signals is the
-// SignalCount that the operator's tool has seen. A later signal rejects the repair, which would drop it without a warning.
+// SignalCount that the operator's tool has seen. A later signal rejects the repair, which would drop it unseen.
 func (m *Manager) RecordRepair(ctx context.Context, id string, run int, body []byte, signals int) error {
 	_, err := m.updatePrimary(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
 		next, write, err := ChooseRepair(current, age, run, body)

@@ -120,6 +120,8 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	// lagging replica, and the worker tries again shortly.
 	case later && old.Status == StatusInProgress:
 		return old, State{Kind: Busy, Wait: clockResolution, Claim: old}, false
+	// The task would start over without its signals, which only an operator's recorded repair may decide (C33).
+	case req.Resubmitted && old.SignalCount() > 0 && old.PendingRepair() == nil:
 	case later && old.Repairable() == nil:
 		return a.resume(a.repair(old))
 	case req.Source.HasExecution && old.Status != StatusInProgress:

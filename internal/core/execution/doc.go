@@ -23,7 +23,8 @@
 //	    none, and must wait until the last call can no longer be running. Alternatively,
 //	    the failed step is resolved as applied, without a call, and another run does the
 //	    steps after it.
-//	E8  Only a RUNNING execution can be cancelled, or a FAILED one by an erase. CANCELLED is final.
+//	E8  Only a RUNNING execution can be cancelled, or a FAILED one by an erase. If that is half done, only
+//	    a cancel of that very version ends it. CANCELLED is final.
 //	E9  The status of a parent that is not cancelled follows from its children. It is RUNNING
 //	    while any child runs, including a replayed one. After that, it is COMPLETED if all
 //	    children are, and otherwise FAILED.

@@ -14,6 +14,9 @@ func SignalEntry(id string, run int, s journal.Signal) Entry {
 	return Entry{ID: KindOutbox + ":~signal:" + s.ID, ExecutionID: id, Kind: KindOutbox, Run: run, Signal: &s}
 }
 
+// NoteSignalled is the Note.What of a signal.
+const NoteSignalled = "signalled"
+
 // Signal decides whether an execution accepts a signal (orchestrator/E10), and returns a note for its history. If
 // the history is already long, the note is zero, to leave room for more important notes.
 func Signal(current Execution, s journal.Signal, now time.Time) (Note, error) {
@@ -29,5 +32,5 @@ func Signal(current Execution, s journal.Signal, now time.Time) (Note, error) {
 	case len(current.History) >= maxNotes/2:
 		return Note{}, nil
 	}
-	return Note{At: now, What: "signalled", By: s.By, Run: current.Run, Detail: s.Name}, nil
+	return Note{At: now, What: NoteSignalled, By: s.By, Run: current.Run, Detail: s.Name}, nil
 }

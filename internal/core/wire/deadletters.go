@@ -149,6 +149,8 @@ type Eligibility struct {
 	IfNotFoundAllowed bool `json:"ifNotFoundAllowed,omitzero"`
 	// RepairAllowed reports that a replay may replace the payload.
 	RepairAllowed bool `json:"repairAllowed,omitzero"`
+	// Signalled reports that the workflow has received a signal, so that a repair requires ForgetSignals.
+	Signalled bool `json:"signalled,omitzero"`
 	// Barred reports that no replay or resolve can start another run.
 	Barred bool `json:"barred,omitzero"`
 	// NoClaim reports that the task has no claim, and so cannot be resolved.

@@ -17,6 +17,8 @@ const (
 	FieldAll    = "all"
 	FieldValue  = "value"
 	FieldForce  = "force"
+
+	FieldForgetSignals = "forgetSignals"
 )
 
 type fixError struct {

@@ -54,4 +54,5 @@ type Replay struct {
 	NewKey               bool            `json:"newKey,omitzero"`
 	IfNotFound           bool            `json:"ifNotFound,omitzero"`
 	Payload              json.RawMessage `json:"payload,omitzero"`
+	ForgetSignals        bool            `json:"forgetSignals,omitzero"`
 }

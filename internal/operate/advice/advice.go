@@ -45,6 +45,8 @@ type Args struct {
 	Run      int  // the run that an assertion is about
 	TooEarly bool // the assertion is rejected for now, and Fact has until when
 
+	ForgetSignals bool // the task starts over without the signals that it has received, which the operator must accept
+
 	Fact string // a detail of the condition, for people
 }
 

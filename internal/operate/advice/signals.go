@@ -1,10 +1,6 @@
 package advice
 
-import (
-	"slices"
-
-	"oneeffect/internal/queue/deadletter"
-)
+import "oneeffect/internal/queue/deadletter"
 
 // The conditions of a failed task that has received signals.
 const (
@@ -17,8 +13,20 @@ func (p *plan) signals() {
 	if p.Offers.Warning != "" && len(p.steps) > 0 {
 		p.first(HasUnreadSignals, ReadOn, Args{Fact: p.Offers.Warning})
 	}
-	i := slices.IndexFunc(p.steps, func(s Step) bool { return s.When == StartsOver })
-	if i >= 0 && p.claim.SignalCount() > 0 {
-		p.steps[i].When, p.steps[i].Fact = ForgetsSignals, p.Letter.SignalWarning(deadletter.ReplayOptions{NewKey: true})
+}
+
+// forgetSignals marks each step that starts a task over although it has received a signal.
+func (p *plan) forgetSignals() {
+	if !p.Offers.Signalled && (p.claim == nil || p.claim.SignalCount() == 0) {
+		return
+	}
+	for i := range p.steps {
+		s := &p.steps[i]
+		switch {
+		case s.When == StartsOver:
+			s.When, s.Fact, s.ForgetSignals = ForgetsSignals, deadletter.ResendSignals, true
+		case s.Do == Repair, s.When == Corrects:
+			s.Fact, s.ForgetSignals = "it then starts over as if it had received no signal; "+deadletter.ResendSignals, true
+		}
 	}
 }

@@ -55,6 +55,7 @@ type Offers struct {
 	Verdict      deadletter.Verdict // empty unless the task has failed
 	Why          string
 	Warning      string // about signals that a replay would read too late
+	Signalled    bool   // the execution has received a signal, which a repair would forget
 	Compensation wire.Compensation
 	Correction   wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
 
@@ -73,7 +74,7 @@ func OfExecution(v api.View) Situation {
 	if a == nil {
 		return Situation{View: v, Offers: Offers{Cancel: v.Status == execution.Running, Signal: readsSignals(v)}}
 	}
-	o := Offers{Verdict: a.Verdict, Why: a.Why, Warning: a.Warning, Compensation: a.Compensation, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
+	o := Offers{Verdict: a.Verdict, Why: a.Why, Warning: a.Warning, Signalled: a.Signalled, Compensation: a.Compensation, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
 	if v.FailedWith(message.IdempotencyKeyReused) {
 		o = Offers{Verdict: deadletter.PayloadConflict, Why: "its id belongs to a task with another payload, so a separate task needs a new id", Discard: o.Discard}
 		return Situation{View: v, Offers: o}

@@ -101,3 +101,49 @@ func TestErase_CoversRepairsAndTheOutbox(t *testing.T) {
 		}
 	})
 }
+
+// A half-done execution is erased only after a cancel that names its failed version (claim/C35, execution/E8).
+func TestErase_RejectsAHalfDoneExecution(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		const reason = `{"reason":"x"}`
+		erase := func(id string, status int) {
+			t.Helper()
+			if w := env.Do(http.MethodDelete, "/v1/executions/"+id+"/data", reason); w.Code != status || !strings.Contains(strings.ToLower(w.Body.String()), "cancel") {
+				t.Errorf("erase %s: %d %s, want %d", id, w.Code, w.Body, status)
+			}
+		}
+		cancel := func(id string, status int) {
+			t.Helper()
+			etag := env.Do(http.MethodGet, "/v1/executions/"+id, "").Header().Get("ETag")
+			env.Post("/v1/executions/"+id+"/cancel", reason, status, "", "If-Match", etag)
+		}
+		env.CreatePrint("letter")
+		env.FailPrint("letter", message.OutcomeUnknown)
+		erase("letter", http.StatusConflict)
+		env.Post("/v1/executions/letter/cancel", reason, http.StatusConflict, "FAILED", "If-Match", "*")
+		if v := env.View("letter"); v.Status != execution.Failed || v.Erasure != nil || env.Claim("letter").CancelRequested {
+			t.Fatalf("got %+v", v)
+		}
+		cancel("letter", http.StatusOK)
+		cancel("letter", http.StatusOK)
+		erase("letter", http.StatusOK)
+		if v := env.View("letter"); v.Effect != journal.EffectUnknown || v.Erasure == nil {
+			t.Errorf("got %+v", v)
+		}
+
+		env.CreatePrint("harmless")
+		env.FailPrint("harmless", message.DownstreamRejected)
+		cancel("harmless", http.StatusConflict)
+		erase("harmless", http.StatusOK)
+
+		children := env.CreateFanOut(2)
+		for _, id := range children {
+			env.Deliver(message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}}, 1)
+		}
+		parent := env.Load(children[0]).Execution.ParentID
+		erase(children[0], http.StatusConflict)
+		erase(parent, http.StatusConflict)
+		cancel(parent, http.StatusOK)
+		erase(parent, http.StatusOK)
+	})
+}

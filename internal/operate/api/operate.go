@@ -63,6 +63,10 @@ func (srv *Server) cancel(w http.ResponseWriter, r *http.Request) error {
 		return problem{PreconditionRequired, "cancel requires If-Match: send the execution's ETag, or * for any version"}
 	}
 	stored, err := srv.Orchestrator.Cancel(r.Context(), op.id, op.by, op.match)
+	// A cancel of any version may be meant for a run that has just failed, which can still be replayed or resolved.
+	if tags, _ := tagsOf(r, "If-Match"); err != nil && stored.Execution.Status == execution.Failed && !tags.wildcard {
+		stored, err = srv.Orchestrator.CancelHalfDone(r.Context(), op.id, op.by, op.match)
+	}
 	return srv.respondChanged(w, r, stored, err)
 }
 
@@ -80,7 +84,7 @@ func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
 func (srv *Server) replay(dryRun bool) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var body wire.Replay
-		op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "ifNotFound":…, "newKey":…, "payload":…}`, &body.Reason, !dryRun)
+		op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "ifNotFound":…, "newKey":…, "payload":…, "forgetSignals":…}`, &body.Reason, !dryRun)
 		if err != nil {
 			return err
 		}
@@ -88,7 +92,7 @@ func (srv *Server) replay(dryRun bool) handlerFunc {
 		if payload.Kind() == 'n' { // many encoders write null for a field that is not set
 			payload = nil
 		}
-		stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, IfNotFound: body.IfNotFound, NewKey: body.NewKey, Payload: payload, DryRun: dryRun})
+		stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, IfNotFound: body.IfNotFound, NewKey: body.NewKey, Payload: payload, ForgetSignals: body.ForgetSignals, DryRun: dryRun})
 		return srv.respondChanged(w, r, stored, err)
 	}
 }

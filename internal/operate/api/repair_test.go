@@ -155,6 +155,7 @@ func TestRepair_WarnsOfARowThatItsValuesIdentify(t *testing.T) {
 	})
 }
 
+// A repair forgets the signals only on request (deadletter/O13).
 func TestRepair_SaysHowToSendAnEarlierSignalAgain(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const signalPath = "/v1/executions/82f3/signals/ok"
@@ -171,7 +172,13 @@ func TestRepair_SaysHowToSendAnEarlierSignalAgain(t *testing.T) {
 		env.Fixture.Must(err)
 		env.DeliverFailure("82f3", message.DownstreamRejected)
 
-		env.Post(repairPath, repairTo(`{"to":"Bob"}`), http.StatusOK, "another key")
+		for _, path := range []string{repairPath + "/dry-run", repairPath} {
+			env.Post(path, repairTo(`{"to":"Bob"}`), http.StatusConflict, `"fix":{"set":"forgetSignals"}`)
+		}
+		if v := env.View("82f3"); v.Run != 1 || !v.Replay.Signalled {
+			t.Errorf("after the rejected repair: %+v", v)
+		}
+		env.Post(repairPath, repairTo(`{"to":"Bob"},"forgetSignals":true`), http.StatusOK, "another key")
 		env.Post(signalPath, "true", http.StatusConflict, "another key", "Idempotency-Key", "first")
 		env.Post(signalPath, "true", http.StatusConflict, "another key", "Idempotency-Key", "unconsumed")
 		stale := execution.SignalEntry("82f3", 1, journal.Signal{ID: "stale", Name: "ok", Value: "true", Run: 1})

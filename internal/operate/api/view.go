@@ -10,7 +10,6 @@ import (
 
 	"oneeffect/internal/core/backoff"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"
@@ -137,14 +136,14 @@ func (v *View) warnOfRepair(e execution.Execution, c *claim.Claim) {
 	if e.KeyFromValues && (allowed || len(e.Repairs) > 0) {
 		v.warn("this task is a row of a file, identified by its values: after a repair, leave that row unchanged or delete it, because a corrected row would run as a second task")
 	}
-	if allowed || e.Status == execution.Running {
+	if e.Status == execution.Running {
 		v.warnOfWithheld(e, c)
 	}
 }
 
 func (v *View) warnOfWithheld(e execution.Execution, c *claim.Claim) {
 	for _, name := range orchestrator.WithheldSignals(e, c) {
-		v.warn(fmt.Sprintf("a repaired run does not get signal %q, because it precedes the repair: after a repair, send it again with another key", name))
+		v.warn(fmt.Sprintf("the repaired run does not get signal %q, because it precedes the repair: if it still applies, send it again with another key", name))
 	}
 }
 
@@ -241,24 +240,11 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	if v.Status != execution.Failed && v.Status != execution.Cancelled {
 		return v, nil
 	}
-	effects := make([]string, len(v.Children))
-	err := concurrency.ForEach(len(effects), readConcurrency, func(i int) (err error) {
-		effects[i], err = srv.childEffect(ctx, v.Children[i], v.Status == execution.Cancelled)
-		return err
-	})
-	switch {
-	case err != nil:
-		return v, err
-	case slices.Contains(effects, journal.EffectUnknown):
-		v.setEffect(journal.EffectUnknown)
-	case len(slices.Compact(slices.Clone(effects))) == 1:
-		v.setEffect(effects[0])
-	case !slices.Contains(effects, journal.EffectApplied) && !slices.Contains(effects, journal.EffectPartial):
-		v.setEffect(journal.EffectCompensated) // some children were compensated, and the rest had no effect
-	default:
-		v.setEffect(journal.EffectPartial)
+	effect, err := srv.Orchestrator.EffectOfChildren(ctx, v.Execution)
+	if err == nil {
+		v.setEffect(effect)
 	}
-	return v, nil
+	return v, err
 }
 
 // setEffect sets the view's effect, and copies it to the failure's outcome. "applied" is not copied, because it is
@@ -268,24 +254,6 @@ func (v *View) setEffect(effect string) {
 		v.Failure = new(*v.Failure)
 		v.Failure.Outcome = effect
 	}
-}
-
-func (srv *Server) childEffect(ctx context.Context, child execution.Child, cancelled bool) (string, error) {
-	switch {
-	case child.Status == execution.Completed:
-		return journal.EffectApplied, nil
-	case child.Reason == message.IdempotencyKeyReused:
-		// The child never ran: its ID, and so any claim with that ID, belongs to an unrelated execution.
-		return journal.EffectNone, nil
-	}
-	c, err := srv.Orchestrator.ReadClaim(ctx, child.ExecutionID)
-	if c == nil {
-		return journal.EffectUnknown, err
-	}
-	if cancelled {
-		return c.EffectAfterCancel(), nil
-	}
-	return c.Effect(), nil
 }
 
 // Reasons why a task waits that are not stored in its claim.

@@ -7,7 +7,9 @@ import (
 	"net/http"
 
 	"oneeffect/internal/core/execution"
+	"oneeffect/internal/operate/advice"
 	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/queue/deadletter"
 )
 
 // EraseForm returns the form that erases the task's data, or nil. It is not a step of the advice, because no
@@ -18,6 +20,22 @@ func (t task) EraseForm() *stepForm {
 	}
 	f := &stepForm{Of: t, ID: "erase", Address: t.eraseAddress, Hidden: []field{{"nonce", rand.Text()}}}
 	f.retain(t.rejected)
+	return f
+}
+
+// EraseNeedsCancel reports whether an erase would reject the task as half done.
+func (t task) EraseNeedsCancel() bool {
+	parentCancelled := t.ParentID != "" && t.Offers.Barred
+	return t.Failed() && deadletter.NeedsConfirmation(t.Effect) && !parentCancelled
+}
+
+// CancelForErase returns the cancel form of a half-done execution, whose advice has none. It is nil for any other task.
+func (t task) CancelForErase() *stepForm {
+	if t.Offers.Cancel || t.ExecutionID == "" {
+		return nil
+	}
+	f := &stepForm{Step: advice.Step{Do: advice.Cancel}, Of: t, Name: "cancel", ID: "cancel"}
+	f.Address, f.Hidden = t.target(f.Step)
 	return f
 }
 

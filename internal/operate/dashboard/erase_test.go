@@ -29,3 +29,21 @@ func TestEraseForm_ErasesAFailedExecution(t *testing.T) {
 		}
 	})
 }
+
+func TestEraseForm_NeedsTheCancelOfAHalfDoneExecution(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		const address = "/executions/82f3"
+		d.CreatePrint("82f3")
+		d.FailPrint("82f3", message.OutcomeUnknown)
+		page := d.do(http.MethodGet, address, nil).Body.String()
+		if strings.Contains(page, address+"/erase") || !strings.Contains(page, address+"/cancel") {
+			t.Errorf("want a form for the cancel, and none for the erase:\n%s", page)
+		}
+		form := url.Values{"reason": {"r"}, "etag": {string(d.Load("82f3").ETag)}}
+		for i, action := range []string{"erase", "cancel", "erase"} {
+			if w := d.do(http.MethodPost, address+"/"+action, form); (w.Code == http.StatusSeeOther) != (i > 0) {
+				t.Errorf("request %d, to %s: %d %s", i+1, action, w.Code, w.Body)
+			}
+		}
+	})
+}

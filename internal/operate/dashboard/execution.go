@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/core/execution"
 	"oneeffect/internal/operate/advice"
 	"oneeffect/internal/operate/api"
 	"oneeffect/internal/operate/diagram"
@@ -40,7 +41,7 @@ func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string
 	if v.Erasure != nil || len(v.Children) > 0 { // each child has its own payload
 		body = nil
 	}
-	if len(v.Children) > 0 {
+	if len(v.Children) > 0 && v.Status == execution.Running {
 		etag = "*" // a parent's ETag changes whenever a child finishes, which must not prevent a cancel
 	}
 	data.Task = task{

@@ -43,7 +43,7 @@ func (s *Server) changeExecution(r *http.Request, id, action string, form url.Va
 	case "replay":
 		body = wire.Replay{Reason: reason, AssertNothingApplied: form.Get("assertNothingApplied") == "yes", NewKey: form.Get("newKey") == "yes"}
 	case "repair":
-		repair := wire.Replay{Reason: reason}
+		repair := wire.Replay{Reason: reason, ForgetSignals: form.Get("forgetSignals") == "yes"}
 		repair.Payload, err = readPayload(form)
 		route, body = "replay", repair
 	case "resolve":

@@ -89,7 +89,7 @@ func (s *Server) changeMessage(r *http.Request, name string, a *action) error {
 		}
 	default:
 		o := deadletter.ReplayOptions{Reason: reason, Asserted: form.Get("assertNothingApplied") == "yes", NewKey: form.Get("newKey") == "yes", ReplayDelay: source.ReplayDelay}
-		if name == "repair" {
+		if o.ForgetSignals = form.Get("forgetSignals") == "yes"; name == "repair" {
 			o.Body = editedBody(form.Get("body"), m)
 		}
 		_, err = source.Replay(ctx, one, o)

@@ -11,7 +11,7 @@ import (
 // ErrUnconfirmed stops a discard or erase that a person has not confirmed (deadletter/O11).
 var ErrUnconfirmed = errors.New("the effect is partial or unknown, and the action was not confirmed")
 
-// EraseWarning describes what is lost by the erase of a task whose effect is partial or unknown.
+// EraseWarning describes what is lost by the erase of a cancelled task whose effect is partial or unknown.
 func EraseWarning(id, effect string, owesCompensation bool) string {
 	text := fmt.Sprintf("task %s has the effect %q", id, effect)
 	if owesCompensation {
@@ -20,7 +20,7 @@ func EraseWarning(id, effect string, owesCompensation bool) string {
 	return text + ": an erase neither finishes nor undoes it, and removes the record of its steps"
 }
 
-// confirmErase warns of each task that may be half done, and then asks once for all of them.
+// confirmErase warns of each cancelled task that may be half done, and then asks once for all of them.
 func (o *Operator) confirmErase(r EraseRequest, tasks []claim.Claim) error {
 	ask := false
 	for _, c := range tasks {

@@ -20,8 +20,8 @@ type EraseRequest struct {
 	OnWait func() // if set, it is called when the erase starts to wait for a worker that holds a child
 	// KeyFunc is the workers' key function, if they have one and the caller knows it.
 	KeyFunc func(decoder.Message) (string, error)
-	// Confirm, if set, decides whether to erase a task whose effect is partial or unknown. It is called after a warning,
-	// and before any write.
+	// Confirm, if set, decides whether to erase a cancelled task whose effect is partial or unknown. It is called after a
+	// warning, and before any write.
 	Confirm func() bool
 
 	confirmed bool // that warning and question have been dealt with
@@ -55,12 +55,35 @@ func (e EraseError) Unwrap() error { return e.Err }
 
 var errEraseUnfinished = EraseError{fmt.Errorf("%w: cancel it first", claim.ErrUnfinished)}
 
+// HalfDoneError is wrapped by the EraseError for a failed task whose effect is partial or unknown.
+type HalfDoneError struct{ ClaimID string }
+
+func (e HalfDoneError) Error() string { return claim.ErrHalfDone.Error() + ": " + CancelBeforeErase }
+func (HalfDoneError) Unwrap() error   { return claim.ErrHalfDone }
+
+// CancelBeforeErase is the advice on a half-done task that an erase has rejected.
+const CancelBeforeErase = "finish it, or undo its steps and cancel it first, because an erase removes the record of what it has applied"
+
+// checkErase returns the EraseError for a task that only a cancel may end, or nil.
+func checkErase(c *claim.Claim) error { return eraseErrorOf(c.ID, c.CheckErase()) }
+
+// eraseErrorOf converts a rejection by Claim.CheckErase. It returns any other error unchanged.
+func eraseErrorOf(claimID string, err error) error {
+	switch {
+	case errors.Is(err, claim.ErrUnfinished):
+		return errEraseUnfinished
+	case errors.Is(err, claim.ErrHalfDone):
+		return EraseError{HalfDoneError{claimID}}
+	}
+	return err
+}
+
 // ErrMessagesRemain is wrapped by the error of an erase that has erased the claims, and must be repeated.
 var ErrMessagesRemain = errors.New("the data in Cosmos DB is erased, but messages may remain in Service Bus")
 
-// Erase removes the data of finished or failed tasks, in the given order, and cancels the failed ones (claim/C35). It
-// does the same for their children, of which it also cancels running ones. It then peeks at the queues once, and removes
-// the messages of all of them. A repeat finishes an interrupted erase.
+// Erase removes the data of finished or failed tasks, in the given order, and cancels the failed ones, unless they
+// may be half done (claim/C35). It cancels and erases their children. It then peeks at the queues once, and removes the
+// messages of all of them. A repeat finishes an interrupted erase.
 func (o *Operator) Erase(ctx context.Context, r EraseRequest, claimIDs ...string) (done Erased, err error) {
 	var tasks []claim.Claim
 	for _, id := range claimIDs {
@@ -76,8 +99,9 @@ func (o *Operator) Erase(ctx context.Context, r EraseRequest, claimIDs ...string
 			return done, err
 		case c == nil || c.Origin == nil || c.Origin.Consumer != o.ConsumerName():
 			return done, EraseError{fmt.Errorf("%w of consumer %q", ErrNoTask, o.ConsumerName())}
-		case c.Status == claim.StatusInProgress:
-			return done, errEraseUnfinished
+		}
+		if err := checkErase(c); err != nil {
+			return done, err
 		}
 		tasks = append(tasks, *c)
 	}
@@ -91,13 +115,8 @@ func (o *Operator) Erase(ctx context.Context, r EraseRequest, claimIDs ...string
 	record := claim.Erasure{By: o.Name, Reason: message.Line(r.Reason), At: time.Now().UTC()}
 	for _, id := range claimIDs {
 		c, err := o.manager().EraseByLabels(ctx, id, record, r.Labels)
-		switch {
-		case errors.Is(err, claim.ErrUnfinished): // a replay has just started
-			return done, errEraseUnfinished
-		case errors.Is(err, claim.ErrHalfDone): // a replay has just failed
-			return done, EraseError{claim.ErrHalfDone}
-		case err != nil:
-			return done, err
+		if err != nil {
+			return done, eraseErrorOf(id, err) // a replay may have just started, or failed
 		}
 		done.Claims = append(done.Claims, c)
 	}
@@ -145,16 +164,19 @@ func (l *locator) claimsToErase(ctx context.Context, r EraseRequest) (ids []stri
 	switch {
 	case err != nil:
 		return nil, err
-	case has(claim.StatusInProgress), len(tasks) == 0 && l.present != nil:
+	case len(tasks) == 0 && l.present != nil:
 		return nil, errEraseUnfinished
 	case len(tasks) == 0:
 		return nil, EraseError{ErrNoTask}
 	}
+	for _, c := range tasks {
+		if err := checkErase(&c); err != nil {
+			return nil, err
+		}
+		ids = append(ids, c.ID)
+	}
 	if err := l.confirmErase(r, tasks); err != nil {
 		return nil, err
-	}
-	for _, c := range tasks {
-		ids = append(ids, c.ID)
 	}
 	err = l.keepFindable(ctx, ids...) // a repeated erase must find the claims without their key and stored message
 	switch {

@@ -183,9 +183,13 @@ func (m Message) refuseAny(final bool) error {
 }
 
 // CheckReplay returns the Decision's refusal of a replay with these options, or nil. It also refuses an assertion or a
-// lookup that comes too early, because a call that is still in flight can take effect after either.
+// lookup that comes too early, because a call that is still in flight can take effect after either. And it
+// refuses to forget signals unless the options accept that.
 func (m Message) CheckReplay(o ReplayOptions) error {
 	err := m.refusal(o)
+	if err == nil && m.forgetsSignals(o) && !o.ForgetSignals {
+		return ErrForgetsSignals
+	}
 	if err != nil || !m.failed() {
 		return err
 	}

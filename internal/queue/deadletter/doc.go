@@ -26,9 +26,9 @@
 //	O10 An inherited dead letter is replayed only with an assertion, and never repaired. That is one
 //	    without a claim, unless a worker dead-lettered it, no consumer received it, or it is for a
 //	    projection. An assertion about a selection covers no other dead letter.
-//	O11 The console, and taskctl at a terminal, discard or erase a task whose effect is partial or
-//	    unknown only after a separate confirmation.
+//	O11 The console, and taskctl at a terminal, discard a task whose effect is partial or unknown, or erase
+//	    a cancelled one with such an effect, only after a separate confirmation.
 //	O12 A dead letter that could continue a task is not discarded while that task keeps an exclusive key.
-//	O13 A replay of a selection does not start a task over that has received a signal, unless the
-//	    selection is by that task's key.
+//	O13 A start-over or repair of a task that has received a signal requires ForgetSignals. Even then, a
+//	    replay of a selection skips that task, unless the selection is by its key.
 package deadletter

@@ -26,6 +26,8 @@ type ReplayOptions struct {
 	Body        []byte        // if set, it replaces the whole body: see Repairable
 	By          string        // the operator, for the history of a replay or repair
 	ReplayDelay time.Duration // how long after a failure its last call may still take effect
+
+	ForgetSignals bool // the operator accepts that the task starts over without the signals that it has received
 }
 
 // Replay returns the message to send for a replay, and changes nothing. The message requests a specific run

@@ -37,7 +37,7 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 	case m.unwanted(s, o) != nil:
 		err = m.unwanted(s, o)
 	case s.OnlyInherited(o):
-	case err == nil && s.Filter.Key == "" && m.forgetsSignals(o):
+	case (err == nil || errors.Is(err, ErrForgetsSignals)) && s.Filter.Key == "" && m.forgetsSignals(o):
 		err = ExcludedError("their tasks have received signals, which they would forget if they started over, so they are replayed only one by one")
 	case m.CanStartOver() && o.NewKey:
 	case m.CanStartOver() && s.Filter.Verdict == "":

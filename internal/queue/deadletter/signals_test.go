@@ -17,10 +17,14 @@ func TestReplayIn_SkipsATaskWhoseEarlierRoundHadASignal(t *testing.T) {
 		m.OriginalEnqueuedAt, c.Failure = time.Now(), &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone}
 		c.Rounds = journal.Rounds{Ended: 1, Removed: removed}
 		m.Judge(&claim.Stored{Claim: c}, time.Now())
-		o, signalled := ReplayOptions{NewKey: true}, removed > 0
-		_, err := m.ReplayIn(Scope{}, o, 0)
-		if errors.As(err, new(ExcludedError)) != signalled || !signalled && err != nil || (m.SignalWarning(o) != "") != signalled {
-			t.Errorf("%d signals: got %v and the warning %q", removed, err, m.SignalWarning(o))
+		for _, forget := range []bool{false, true} {
+			o, signalled := ReplayOptions{NewKey: true, ForgetSignals: forget}, removed > 0
+			if _, err := m.ReplayIn(Scope{}, o, 0); errors.As(err, new(ExcludedError)) != signalled || !signalled && err != nil {
+				t.Errorf("%d signals, in a selection with %+v: got %v", removed, o, err)
+			}
+			if _, err := m.ReplayIn(Scope{Named: true}, o, 0); errors.Is(err, ErrForgetsSignals) != (signalled && !forget) || forget && err != nil {
+				t.Errorf("%d signals, by itself with %+v: got %v", removed, o, err)
+			}
 		}
 	}
 }

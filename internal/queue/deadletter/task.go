@@ -96,7 +96,7 @@ func IsTaskOf(task message.Task, e execution.Execution) bool {
 func (r Record) Advice() *wire.Eligibility {
 	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil, NoClaim: r.Claim == nil, Correction: CorrectionOf(r.Claim), Compensation: CompensationOf(r.Claim)}
 	a.Verdict, a.Why = r.verdict()
-	a.Warning = r.Claim.ReplayWarning()
+	a.Warning, a.Signalled = r.Claim.ReplayWarning(), r.Signalled()
 	a.IfNotFoundAllowed = checkLookup(a.Verdict, r.Claim) == nil
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {

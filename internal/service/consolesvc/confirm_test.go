@@ -29,9 +29,13 @@ func TestConsole_AsksAboutHalfDoneTasks(t *testing.T) {
 		c.expect(c.request(discard, fill(preview, "confirm", "confirm", "yes")), "1 discarded")
 		c.expect(c.request(list, nil), "3 in total", ">partial<", "!>none<")
 
+		failed := c.request("/find?key=2", nil)
+		c.expect(failed, "!/find/erase")
+		c.expect(c.call("POST /v1/task/erase?source=orders&key=2", `{"reason":"r"}`).Body.String(), `"status":409`, "cancel")
+		c.request(c.formAddress(failed, "cancel"), fill(failed, "cancel"))
 		for form, address := range map[string]string{"discard": "/message?source=orders&id=1", "erase": "/find?key=2"} {
 			page := c.request(address, nil)
-			c.expect(c.request(c.formAddress(page, form), fill(page, form)), "(409)", "FAILED", `name="halfDone"`)
+			c.expect(c.request(c.formAddress(page, form), fill(page, form)), "(409)", `name="halfDone"`)
 			c.expect(c.request(c.formAddress(page, form), fill(page, form, "halfDone", "yes")), "!(409)")
 		}
 		c.expect(c.request(list, nil), "1 in total")

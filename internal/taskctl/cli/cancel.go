@@ -25,7 +25,8 @@ func (a *app) cancel() *cobra.Command {
 		Use: "cancel ID | KEY | --type TYPE", Short: "Stop a task for good, or all executions of one type", ValidArgsFunction: a.completeIDs("RUNNING"),
 		Long: `Cancel a running execution. No retry or further step starts, but a call in progress
 may finish. The command fails if the execution has changed since it was read, or since
-the version in --if-match.
+the version in --if-match. It also ends a failed execution whose effect is partial or
+unknown, which an erase requires.
 
 With --type, cancel every running execution of that type that was submitted before the
 command started, including scheduled ones. A cancel is final: start with --dry-run.

@@ -83,19 +83,26 @@ func TestDiscard_AsksAboutHalfDoneTasks(t *testing.T) {
 	})
 }
 
-// At a terminal, a half-done task is erased only after a confirmation (deadletter/O11).
+// A half-done task is erased only after its cancel (claim/C35), and at a terminal after a confirmation (deadletter/O11).
 func TestErase_AsksAboutAHalfDoneTask(t *testing.T) {
 	withOwedRefunds(t, func(t *testing.T, s *system, source string) {
-		const warning = "warning & partial & compensations"
+		const warning = "warning & partial"
 		erase := "erase --reason=r" + source
-		s.answer(t, erase+" o1", "", command.ExitFailed, warning+" | taskctl get")
+		for _, how := range []string{" o1", " o1 --yes", " o1 o2"} {
+			s.answer(t, erase+how, "yes", command.ExitFailed, "taskctl cancel")
+		}
 		s.expectOnly(t, "get o1"+source, command.ExitOK, "FAILED | ch-1")
+		for _, key := range []string{"o1", "o2", "o3"} {
+			s.expectOnly(t, "cancel "+key+source, command.ExitOK, "CANCELLED")
+		}
+		s.answer(t, erase+" o1", "", command.ExitFailed, warning+" & compensations | taskctl get")
+		s.expectOnly(t, "get o1"+source, command.ExitOK, "CANCELLED | ch-1")
 		s.answer(t, erase+" o1", "yes", command.ExitOK, warning+" | erased")
 		s.answer(t, erase+" o1", "no", command.ExitOK, "erased")
 		s.answer(t, erase+" rejected", "no", command.ExitOK, "erased")
 		s.expectOnly(t, erase+" o2", command.ExitOK, warning+" | erased")
 		s.answer(t, erase+" o2 o3", "no", command.ExitFailed, warning+" | o3 & taskctl get")
-		s.expectOnly(t, "get o3"+source, command.ExitOK, "FAILED | ch-1")
+		s.expectOnly(t, "get o3"+source, command.ExitOK, "CANCELLED | ch-1")
 		s.expectOnly(t, erase+" o2 o3", command.ExitOK, warning+" | o3 & CANCELLED")
 	})
 }

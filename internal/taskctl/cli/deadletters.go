@@ -215,7 +215,8 @@ runs the lookup, and calls again only if it succeeds and finds nothing. With --a
 filters, it replays every such task, and no others. It waits as long as an assertion.
 
 --payload repairs one task, if its claim proves that nothing was applied. For an
-existing queue, it is the whole body, envelope included.
+existing queue, it is the whole body, envelope included. A task that has received a
+signal is repaired or started over only with --forget-signals, and never by --all.
 
 --all covers the dead letters present at the start. If it prints a --through value,
 repeat it with that after an interruption, to exclude tasks that have failed again.`,
@@ -234,9 +235,10 @@ repeat it with that after an interruption, to exclude tasks that have failed aga
 	flags.BoolVar(&r.ifNotFound, "if-not-found", false, "after an unknown outcome: call again only if the failed step's lookup finds nothing")
 	flags.IntVar(&r.run, "run", 0, "with one key or id: replay it only if this run is its last")
 	flags.BoolVar(&r.newKey, "new-key", false, "use a new idempotency key: after a stored rejection, for a message that corrects one without an effect, or to start an exclusive workflow again whose read is outdated")
+	flags.BoolVar(&r.forget, "forget-signals", false, "with --payload or --new-key: let a task that has received a signal start over as if it had received none")
 	flags.StringVar(&r.payloadFlag, "payload", "", "with one task: replace its payload with this text, @file or - for standard input")
 	flags.DurationVar(&r.settle, "replay-settle", defaultReplaySettle, "on an existing queue, the replay delay: time after a failure during which an assertion or --if-not-found is rejected, because the last call may still take effect")
-	for _, other := range []string{"assert-not-applied", "new-key", "payload", "through"} {
+	for _, other := range []string{"assert-not-applied", "new-key", "payload", "forget-signals", "through"} {
 		c.MarkFlagsMutuallyExclusive("if-not-found", other)
 	}
 	return l.run(c, r.replayTasks, r.replayMessages)

@@ -26,8 +26,9 @@ func (a *app) erase() *cobra.Command {
 		Use: "erase [ID|KEY...] --reason TEXT", Short: "Remove the data of a finished or failed task", ValidArgsFunction: a.completeIDs(),
 		Long: `Remove a task's payload, results, signals, error text, key, timers and dead letters.
 This cannot be undone. A failed task is cancelled, so it can no longer be replayed or
-resolved. A running or waiting task is rejected: cancel it first. At a terminal,
-it first asks about a task whose effect is partial or unknown.
+resolved. A running or waiting task is rejected, and so is a failed one whose effect is
+partial or unknown: finish it, or cancel it first. At a terminal, the command asks about
+a cancelled task with such an effect.
 
 The id, type, effect and fingerprint stay, so a duplicate still makes no call. The
 command fails if a message may remain. Run it again to continue the erase.
@@ -92,7 +93,7 @@ children that a parent still needs. It then says what to do about each, and exit
 
 func (a *app) confirmErase(c *cobra.Command) bool { return !a.asks(c) || a.confirm(c, "erase it") }
 
-// confirmExecution warns before the erase of an execution that may be half done, and fails if a person declines it.
+// confirmExecution fails for a half-done execution. If that is cancelled, it warns, and fails if a person declines it.
 func (t *target) confirmExecution(c *cobra.Command, name string) error {
 	a := t.app
 	e, err := a.readEffect(c, name)
@@ -102,11 +103,21 @@ func (t *target) confirmExecution(c *cobra.Command, name string) error {
 	if e.Status == client.Running || e.Erasure != nil || !deadletter.NeedsConfirmation(e.Effect) {
 		return nil
 	}
+	if e.Status == client.Failed && !e.Replay.Barred { // the API decides on a barred one, whose parent may be cancelled
+		return t.halfDoneError(operator.EraseError{Err: operator.HalfDoneError{ClaimID: e.ExecutionID}})
+	}
 	a.warn(operator.EraseWarning(e.ExecutionID, e.Effect, a.namedExecution(e, "").OwesCompensation()))
 	if !a.confirmErase(c) {
 		return t.notErased(e.ExecutionID)
 	}
 	return nil
+}
+
+// halfDoneError adds the commands that show and cancel the task to an error that wraps an operator.HalfDoneError.
+func (t *target) halfDoneError(err error) error {
+	task, _ := errors.AsType[operator.HalfDoneError](err)
+	id := []string{task.ClaimID}
+	return command.Failed(err, "nothing was erased; "+commandLine("get", id, t.flags())+" shows how to finish it; to give it up: "+commandLine("cancel", id, t.flags(), "--reason TEXT"))
 }
 
 func (t *target) notErased(id string) error {
@@ -142,6 +153,8 @@ func (t *target) eraseTask(ctx context.Context, to operator.Address, request ope
 			return t.notErased(cmp.Or(found.ID, to.Key))
 		case errors.Is(err, operator.ErrParentUnfinished):
 			return command.Failed(err, "nothing was erased; an erase of the parent covers all of its children")
+		case errors.Is(err, claim.ErrHalfDone):
+			return t.halfDoneError(err)
 		case errors.Is(err, claim.ErrUnfinished):
 			return command.Failed(err, "to stop it for good: "+commandLine("cancel", []string{cmp.Or(found.ID, to.Key)}, t.flags()))
 		case rejected && noClaim != nil && !operator.IsChildKey(to.Key):

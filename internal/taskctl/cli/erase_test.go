@@ -45,6 +45,9 @@ func TestErase_NamesOtherTypesWithTheKey(t *testing.T) {
 	s := startShop(t, `ship {"id":"both"}`, `order {"id":"both"}`)
 	ship, order := decoder.ClaimID("shop", "ship", "both"), decoder.ClaimID("shop", "order", "both")
 	s.expect(t, "erase both --queue=shop --reason=r", command.ExitFailed, "--message-type")
+	for _, task := range []string{ship, order} {
+		s.expect(t, "cancel "+task+" --queue=shop", command.ExitOK, "CANCELLED")
+	}
 	for _, task := range []string{ship, "both --message-type=ship"} {
 		s.expectOnly(t, "erase "+task+" --queue=shop --reason=r", command.ExitOK, "warning & taskctl erase "+order+" --queue shop", "taskctl erase "+ship)
 	}

@@ -8,7 +8,7 @@ import (
 
 // flagOfField has the flag for each field that a wire.Fix can name.
 var flagOfField = map[string]string{
-	wire.FieldAssert: "--assert-not-applied", wire.FieldNewKey: "--new-key",
+	wire.FieldAssert: "--assert-not-applied", wire.FieldNewKey: "--new-key", wire.FieldForgetSignals: "--forget-signals",
 	wire.FieldStep: "--step STEP", wire.FieldAll: "--all", wire.FieldValue: "--value VALUE", wire.FieldForce: "--force",
 }
 
@@ -28,6 +28,8 @@ func fixAdvice(f wire.Fix) string {
 		return ""
 	case strings.Contains(f.Set, wire.FieldAssert):
 		return "only if the downstream shows no effect, " + advice
+	case f.Set == wire.FieldForgetSignals:
+		return "only if it may run without its signals, " + advice
 	default:
 		return "to do that, " + advice
 	}

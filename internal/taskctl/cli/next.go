@@ -79,13 +79,13 @@ func (t namedTask) command(s advice.Step) string {
 	case advice.Resume:
 		return commandLine("resume", []string{t.Type})
 	case advice.Replay:
-		return line("dead-letters replay", when(s.NewKey, "--new-key"), reasonFlag)
+		return line("dead-letters replay", when(s.NewKey, "--new-key"), when(s.ForgetSignals, "--forget-signals"), reasonFlag)
 	case advice.Assert: // the ID of a dead letter names its run
 		return line("dead-letters replay", "--assert-not-applied", when(s.NewKey, "--new-key"), when(s.Letters == nil, "--run "+strconv.Itoa(s.Run)), reasonFlag)
 	case advice.LookUp:
 		return line("dead-letters replay", "--if-not-found", reasonFlag)
 	case advice.Repair:
-		return line("dead-letters replay", "--payload '@FILE'", reasonFlag)
+		return line("dead-letters replay", "--payload '@FILE'", when(s.ForgetSignals, "--forget-signals"), reasonFlag)
 	case advice.Resolve:
 		ref := cmp.Or(shellWord(printableOr(s.ResultRef, "")), "<REF>")
 		return line("resolve", when(s.Step != "", "--step "+shellWord(s.Step)), when(s.All, "--all"), "--result-ref "+ref, when(s.NeedsValue, "--value VALUE"), reasonFlag)

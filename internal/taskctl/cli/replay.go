@@ -30,6 +30,7 @@ type replayBatch struct {
 	asserted    bool
 	ifNotFound  bool
 	newKey      bool
+	forget      bool // --forget-signals
 	settle      time.Duration
 	payloadFlag string // the value of --payload as it was typed
 	payload     jsontext.Value
@@ -188,7 +189,7 @@ func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() e
 	if result, why := b.otherRun(e, row.failedRun, repairs); result != "" {
 		return nil, notReplayed{result, why}
 	}
-	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Payload: []byte(b.payload), IfMatch: e.etag}
+	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Payload: []byte(b.payload), ForgetSignals: b.forget, IfMatch: e.etag}
 	if warning := e.status.Replay.Warning; warning != "" && !repairs {
 		a.warn("execution " + cmp.Or(e.Key, e.id) + ": " + warning)
 	}

@@ -187,6 +187,7 @@ func (b *replayBatch) commandLine(words, ids []string) string {
 		when(b.ifNotFound, "--if-not-found"),
 		when(b.newKey, "--new-key"),
 		when(b.payload != nil, "--payload "+shellWord(b.payloadFlag)),
+		when(b.forget, "--forget-signals"),
 		when(b.dryRun, "--dry-run"),
 	)
 	return commandLine("dead-letters replay", ids, append(words, "--reason", shellQuote(b.reason))...)
