@@ -118,15 +118,19 @@ func callMethod[P, R any](d *downstream, fn func(context.Context, Task[P]) (R, e
 		}
 		result, err := fn(ctx, t)
 		d.noteUnreachable(requests)
-		if err != nil && d.excusesDial {
-			return requests.Correct(excuseDial(failure(err)))
-		}
 		if err != nil {
-			return requests.Correct(failure(err))
+			o := failure(err)
+			if d.excusesDial {
+				o = excuseDial(o)
+			}
+			if o.Kind == handler.Unknown && requests.EndedWithPage() { // also if an SDK or %v has hidden the page
+				o.Cause = handler.Unproven
+			}
+			return requests.Correct(o)
 		}
 		o := applied(result)
-		if o.Warning == "" && requests.CompletedByPage() {
-			o.Warning = httpcall.PageWarning + ": check the downstream, and make the handler test the response's body"
+		if o.Warning == "" && requests.EndedWithPage() {
+			o.Warning = httpcall.PageWarning + ": check the downstream, and make the handler return the error of CheckResponse"
 		}
 		return requests.Correct(o)
 	}

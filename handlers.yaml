@@ -32,7 +32,7 @@
     timeout: 20s
   idempotency:
     honoured: false
-  result: /id                           # without it, a gateway's HTML page would complete the task
+  result: /id
 
 # A task can have several steps, each with its own key (<execution>/<step>). A
 # finished step is not repeated.

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"oneeffect/internal/call/httpcall"
+	"oneeffect/internal/core/handler"
 )
 
 // maxResponse limits the body that PostJSON decodes.
@@ -25,7 +26,7 @@ const maxResponse = 8 << 20
 //
 // An empty response gives the zero R. One that does not decode is an unknown outcome, because the call may have been
 // applied. If you need no result, use PostJSON[struct{}], which also accepts text such as "ok". An HTML page is always
-// an unknown outcome, because a gateway may have sent it.
+// an unknown outcome, because a gateway may have sent it, and an [AtLeastOnce] call is then not repeated.
 //
 // To send your own key, set t.IdempotencyKey first. Do not put it in headers, where the task's key replaces it, with a
 // warning. Two charges to one URL would then have the same key, and the API would drop the second. PostJSON returns an
@@ -47,14 +48,14 @@ func PostJSON[R, P, B any](ctx context.Context, t Task[P], url string, body B, h
 		t.warn(ctx, call, "PostJSON sends JSON, but Content-Type declares another type: remove the header, or send the body through Task.HTTPClient")
 	}
 	resp, err := t.HTTPClient.Do(req)
-	if err := CheckResponse(resp, err); err != nil {
+	if err != nil || resp.StatusCode/100 != 2 {
 		call.ForgetKey(req.URL.String(), t.IdempotencyKey)
-		return result, err
+		return result, CheckResponse(resp, err)
 	}
 	defer resp.Body.Close()
 	text, err := httpcall.ReadText(resp, maxResponse)
 	if text = bytes.TrimSpace(text); err == nil && len(text) > 0 {
-		err = decodeResponse(&httpcall.Response{Header: resp.Header, Body: text}, &result)
+		err = decodeResponse(&httpcall.Response{Status: resp.StatusCode, Header: resp.Header, Body: text}, &result)
 	}
 	if err != nil {
 		return result, fmt.Errorf("decode the %d response: %w", resp.StatusCode, err)
@@ -122,7 +123,9 @@ func (t Task[P]) warn(ctx context.Context, call *httpcall.Call, text string) {
 
 func decodeResponse[R any](r *httpcall.Response, into *R) error {
 	if r.IsHTML() && !json.Valid(r.Body) {
-		return errors.New(httpcall.PageWarning)
+		o := httpcall.UnknownRetry.Outcome(httpcall.PageWarning)
+		o.Status, o.Cause = r.Status, handler.Unproven
+		return &CallError{err: errors.New(o.Description), outcome: o}
 	}
 	t := reflect.TypeFor[R]()
 	_, custom := any(into).(json.Unmarshaler)

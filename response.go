@@ -8,9 +8,12 @@ import (
 )
 
 // CheckResponse turns the results of [http.Client.Do] into the error that a handler should return, so that the worker
-// knows whether the call may have been applied. For a 2xx status it returns nil, and you read and close the body.
+// knows whether the call may have been applied. For a success it returns nil, and you read and close the body.
 // Otherwise it closes the body, and classifies the failure as a YAML handler does:
 //
+//   - 2xx with an HTML page: outcome unknown, because a gateway may send one without calling the API. An
+//     [AtLeastOnce] call is then not repeated. The page is a success for a GET or HEAD, or if the request's
+//     Accept header names text/html. Any other 2xx is a success.
 //   - 425 and 429: not applied. Retry after the Retry-After header.
 //   - 401: not applied. Retry until the credential is fixed. [Worker.HTTPClient] also reports
 //     a 400 or 403 as 401 if it has presented a client certificate that is not valid.
@@ -22,10 +25,13 @@ import (
 //
 // The worker retries no [AtMostOnce] call. The start of an error body is stored with the task, but is not logged.
 func CheckResponse(resp *http.Response, err error) error {
-	if err == nil && resp.StatusCode/100 == 2 {
-		return nil
+	if err != nil || resp.StatusCode/100 != 2 {
+		return fromResponse(resp, err, err)
 	}
-	return fromResponse(resp, err, err)
+	if o, body, isPage := httpcall.CheckPage(resp); isPage {
+		return &CallError{err: errors.New(o.Description), outcome: o, body: string(body)}
+	}
+	return nil
 }
 
 // FromStatus classifies an SDK's error by the rules of [CheckResponse]. status and header are

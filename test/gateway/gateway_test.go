@@ -33,7 +33,7 @@ type call struct {
 	method     string // default POST
 	path       string // the location in nginxConfig, and the ledger's behaviour
 	keyHeader  string // empty for an at-most-once call
-	anySuccess bool   // the handler accepts any 2xx
+	anySuccess bool   // the handler does not test the body of a 2xx
 
 	effect  string // what the claim records
 	effects int    // what the ledger counts
@@ -60,7 +60,7 @@ var calls = []call{
 
 	// The API is down, and nginx serves a page with 200.
 	{path: "/maintenance/ok", effect: unknown},
-	{path: "/maintenance/ok", anySuccess: true, effect: applied, warning: "HTML"},
+	{path: "/maintenance/ok", anySuccess: true, effect: unknown},
 
 	// nginx repeats a request, or drops its key.
 	{path: "/retry/drop", effect: unknown, effects: 1},

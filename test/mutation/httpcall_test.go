@@ -43,6 +43,11 @@ var httpCallMutants = []mutant{
 		"call/httpcall.TestErrorPage_IsAnUnknownOutcome",
 	},
 	{
+		"H10", "any 2xx passes CheckResponse", "call/httpcall/page.go",
+		`if !r.IsHTML() {`, `if true {`,
+		"call/httpcall.TestCheckPage_RejectsOnlyAnUnexpectedPage",
+	},
+	{
 		"H6", "a busy connection is never replaced", "call/httpcall/connections.go",
 		`time.AfterFunc(generationLifetime, g.retire)`, `time.AfterFunc(1000*generationLifetime, g.retire)`,
 		"call/httpcall.TestConnections_ReplaceBusyConnections",

@@ -18,6 +18,11 @@ var outcomeMutants = []mutant{
 		"core/worker.TestAtLeastOnce_EveryUnknownOutcomeSpendsATry",
 	},
 	{
+		"W18", "an at-least-once call is repeated after a page", "core/journal/decide.go",
+		`case step.AtLeastOnce && o.Cause == handler.Unproven:`, `case false:`,
+		"core/worker.TestAtLeastOnce_UnprovenResponseIsNotRepeated",
+	},
+	{
 		"C11", "a changed handler continues the task", "core/claim/acquire.go",
 		`if !changed {`, `if !changed || true {`,
 		"core/worker.TestDeploy_IncompatibleHandlerMakesNoCall",

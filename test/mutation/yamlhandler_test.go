@@ -28,6 +28,16 @@ var yamlHandlerMutants = []mutant{
 		"call/yamlhandler.TestProof_BodyAloneProvesNothingAfterAPossibleEffect",
 	},
 	{
+		"D10", "a maintenance page completes a call", "call/yamlhandler/classify.go",
+		`if page && r.successful() {`, `if false {`,
+		"call/yamlhandler.TestPage_CompletesACallOnlyIfRecognised",
+	},
+	{
+		"D10", "an accepted operation completes a call", "call/yamlhandler/classify.go",
+		`r.monitor() != "" &&`, `false &&`,
+		"call/yamlhandler.TestAccepted_CompletesACallOnlyIfItsStatusIsNamed",
+	},
+	{
 		"D8", "response.unauthorized keeps the token", "call/yamlhandler/classify.go",
 		`r.Status == http.StatusUnauthorized &&`, `x.status == http.StatusUnauthorized &&`,
 		"call/yamlhandler.TestOAuth2_UnauthorizedReplacesTheToken",

@@ -26,4 +26,6 @@
 //	    has passed different Idempotency-Key headers for them, unless the first has failed.
 //	H9  A request that cannot be sent, because its URL has no host or a header is invalid, has
 //	    the outcome of a refused connection.
+//	H10 CheckResponse reports a 2xx with an HTML page as an unknown outcome, unless the request is
+//	    a GET or HEAD, or accepts text/html.
 package httpcall

@@ -3,11 +3,15 @@ package httpcall
 import (
 	"bytes"
 	"io"
+	"mime"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/core/handler"
 )
 
 // maxSniffed is how many bytes of a body are examined to recognise HTML that is not declared as such.
@@ -50,14 +54,68 @@ func errorPageStatus(status int) bool {
 // ErrorPageNote explains, after the status, why an error page is no rejection.
 const ErrorPageNote = " as an HTML page, which a gateway may send after the API has applied the call"
 
-// PageWarning starts the warning for a call that an HTML page has completed.
+// PageWarning explains why an HTML page does not show that a call was applied.
 const PageWarning = "the response is an HTML page, which a gateway may have sent without calling the API"
 
-// peekPage reports whether a Go handler's request got an error page, or a 2xx that is declared as HTML and has markup.
-// It reads the start of only such a body, and leaves all of it for the handler.
-func peekPage(resp *http.Response) bool {
-	if !errorPageStatus(resp.StatusCode) && (resp.StatusCode/100 != 2 || !declaresHTML(resp.Header)) || resp.Body == nil || resp.Body == http.NoBody {
+// UnprovenPage returns the outcome of a 2xx with an HTML page. fix tells the user how to accept the page.
+func (r *Response) UnprovenPage(description, fix string) handler.Outcome {
+	o := r.Failed(UnknownRetry, description+": "+PageWarning+": "+fix)
+	o.Status, o.Cause = r.Status, handler.Unproven
+	return o
+}
+
+// CheckPage reports whether a Go handler's 2xx has an HTML page that its request did not ask for (httpcall/H10). If so,
+// it closes the body, and returns the outcome and the body's start. Otherwise the whole body is left for the handler.
+func CheckPage(resp *http.Response) (o handler.Outcome, body []byte, isPage bool) {
+	// A body of unknown length may be a stream, so do not wait for it if it is declared as something else.
+	mayStream := resp.ContentLength < 0 && resp.Header.Get("Content-Type") != "" && !declaresHTML(resp.Header)
+	if mayStream || resp.Body == nil || expectsPage(resp.Request) {
+		return o, nil, false
+	}
+	r := peek(resp)
+	if !r.IsHTML() {
+		return o, nil, false
+	}
+	defer resp.Body.Close()
+	o = r.UnprovenPage(StatusText(r.Status), "if the API itself sends pages, set the header Accept: text/html and test the body")
+	o.Report = Clean(o.Report, secretsOf(resp.Request).redact)
+	return o, r.Body, true
+}
+
+// expectsPage reports whether a request is a GET or HEAD, or accepts text/html by name. After a redirect, the first
+// request decides, because a gateway may redirect a POST to its sign-in page. r may be nil.
+func expectsPage(r *http.Request) bool {
+	if r == nil {
 		return false
+	}
+	for r.Response != nil && r.Response.Request != nil {
+		r = r.Response.Request
+	}
+	for accepted := range strings.SplitSeq(strings.Join(r.Header.Values("Accept"), ","), ",") {
+		if mediaType, params, _ := mime.ParseMediaType(accepted); mediaType == "text/html" {
+			if quality, err := strconv.ParseFloat(params["q"], 64); err != nil || quality > 0 {
+				return true
+			}
+		}
+	}
+	return r.Method == "" || r.Method == http.MethodGet || r.Method == http.MethodHead
+}
+
+// peekPage reports whether a Go handler's request got an error page, or an unexpected 2xx that is declared as HTML and
+// has markup. It reads the start of only such a body.
+func peekPage(req *http.Request, resp *http.Response) bool {
+	suspect := errorPageStatus(resp.StatusCode) || resp.StatusCode/100 == 2 && declaresHTML(resp.Header) && !expectsPage(req)
+	if !suspect || resp.Body == nil {
+		return false
+	}
+	r := peek(resp)
+	return r.IsHTML() && !goRules.Stored(&r)
+}
+
+// peek returns the start of a response, and leaves all of its body to be read.
+func peek(resp *http.Response) Response {
+	if resp.Body == http.NoBody {
+		return Response{Status: resp.StatusCode, Header: resp.Header}
 	}
 	var consumed bytes.Buffer
 	peeked := *resp
@@ -67,5 +125,5 @@ func peekPage(resp *http.Response) bool {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(&consumed, resp.Body), resp.Body}
-	return r.IsHTML() && !goRules.Stored(&r)
+	return r
 }

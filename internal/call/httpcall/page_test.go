@@ -74,3 +74,41 @@ func TestErrorPage_IsAnUnknownOutcome(t *testing.T) {
 		}
 	}
 }
+
+// A 2xx with an HTML page is an unknown outcome, unless the request has asked for a page (httpcall/H10).
+func TestCheckPage_RejectsOnlyAnUnexpectedPage(t *testing.T) {
+	post := &http.Request{Method: http.MethodPost}
+	accepting := func(value string) *http.Request {
+		return &http.Request{Method: http.MethodPost, Header: http.Header{"Accept": {value}}}
+	}
+	for name, c := range map[string]struct {
+		request           *http.Request
+		contentType, body string
+		length            int64
+		isPage            bool
+	}{
+		"POST":            {post, "text/html", page, -1, true},
+		"no type":         {post, "", page, -1, true},
+		"mislabelled":     {post, "application/json", page, int64(len(page)), true},
+		"accepts any":     {accepting("*/*"), "text/html", page, -1, true},
+		"refuses HTML":    {accepting("application/json, text/html;q=0"), "text/html", page, -1, true},
+		"redirected POST": {&http.Request{Method: http.MethodGet, Response: &http.Response{Request: post}}, "text/html", page, -1, true},
+		"accepts HTML":    {accepting("application/json, Text/HTML;q=0.9"), "text/html", page, -1, false},
+		"GET":             {&http.Request{Method: http.MethodGet}, "text/html", page, -1, false},
+		"text as HTML":    {post, "text/html", "ok", 2, false},
+		"long JSON":       {post, "text/html", `["` + strings.Repeat("<", 3*maxSniffed) + `"]`, -1, false},
+		"stream":          {post, "text/event-stream", page, -1, false},
+	} {
+		resp := &http.Response{
+			StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {c.contentType}}, Request: c.request,
+			ContentLength: c.length, Body: io.NopCloser(strings.NewReader(c.body)),
+		}
+		o, body, isPage := CheckPage(resp)
+		if !isPage {
+			body, _ = io.ReadAll(resp.Body)
+		}
+		if isPage != c.isPage || isPage != (o.Kind == handler.Unknown) || string(body) != c.body {
+			t.Errorf("%s: page %v, outcome %+v, body %q", name, isPage, o, body)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func newResult(r *request, resp *http.Response, sent bool, err error) result {
 	if got.status, got.class = resp.StatusCode, StatusClass(resp.StatusCode); got.status >= http.StatusBadRequest {
 		got.after = RetryAfter(resp.Header, time.Now())
 	}
-	got.page = r.custom && r.effectful && peekPage(resp)
+	got.page = r.custom && r.effectful && peekPage(r.Request, resp)
 	return got
 }
 

@@ -61,8 +61,9 @@ func (c *Call) Warnings() []string {
 	return slices.Clone(c.warnings)
 }
 
-// CompletedByPage reports whether the call's last request with a possible effect received a 2xx with an HTML page.
-func (c *Call) CompletedByPage() bool {
+// EndedWithPage reports whether the call's last request with a possible effect received a 2xx with an HTML page that it
+// did not ask for.
+func (c *Call) EndedWithPage() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.evidence.page

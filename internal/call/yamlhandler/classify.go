@@ -37,10 +37,15 @@ func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, n
 
 // classify converts a call's HTTP response to an outcome. It first tries the handler's YAML conditions, such as
 // response.success and response.rejected. If none matches, the HTTP status decides.
-func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, sent *url.URL, in input) handler.Outcome {
+func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, sent *url.URL, in input) (o handler.Outcome) {
 	d, rules := &h.declared, h.declared.rules
 	ctx = context.WithoutCancel(ctx) // a cancellation must not discard a response that has already arrived
 	r, matched, err := h.receive(ctx, x, raw, h.target, d.Result, in, rules.declared() || d.poll != nil)
+	defer func() {
+		if o.Kind == handler.Unknown && r.successful() && r.IsHTML() { // also if a condition has failed on the page
+			o.Cause = handler.Unproven
+		}
+	}()
 	polls := d.poll != nil && r.startsOperation()
 	if polls {
 		rules.success = nil // the poll decides whether the operation succeeded
@@ -90,17 +95,23 @@ func (r *response) disbelief() string {
 	return " (" + r.unproven.name + " is ignored: a gateway may have written this response, and the condition does not name its status)"
 }
 
+// succeeded returns the outcome of a response that response.success matches, or of a 2xx if that is not declared. Such
+// a response may still prove nothing (yamlhandler/D10).
 func (d Request) succeeded(ctx context.Context, r *response, in input) handler.Outcome {
+	if r.startsOperation() && r.monitor() != "" && !d.rules.success.matchesByStatus(ctx, r, in) {
+		o := r.Failed(httpcall.UnknownFinal, fmt.Sprintf("%s: the operation was only accepted, and may still fail: declare poll, or response.success: '.status == %d' if that is enough",
+			r.description, r.Status))
+		o.Cause = handler.Unproven
+		return o
+	}
+	page := r.IsHTML() && !d.rules.success.recognisesPage(ctx, r, in)
+	if page && r.successful() {
+		return r.UnprovenPage(r.description, "if the API itself sends it, make response.success test for its text")
+	}
 	ref := cmp.Or(usableRef(r.Header.Get("Location")), r.found)
-	if ref == "" && d.Result != "" && r.successful() && r.IsHTML() {
-		return r.Failed(httpcall.UnknownRetry, r.description+": the response is an HTML page, not the result "+d.Result)
-	}
 	o := r.applied(r.description, ref, d.Result)
-	if r.IsHTML() && !d.rules.success.recognisesPage(ctx, r, in) {
+	if page {
 		o.Warning = httpcall.PageWarning + ": check the downstream, and make response.success test for what only the API's body contains"
-	}
-	if r.startsOperation() && r.monitor() != "" {
-		o.Warning = strings.TrimSuffix("the downstream only accepted the operation, which may still fail: declare poll to wait for its result; "+o.Warning, "; ")
 	}
 	return o
 }

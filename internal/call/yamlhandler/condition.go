@@ -168,6 +168,11 @@ func (c *condition) recognisesPage(ctx context.Context, r *response, in input) b
 	})
 }
 
+// matchesByStatus reports whether an operand of the condition matches r, and names its status. c may be nil.
+func (c *condition) matchesByStatus(ctx context.Context, r *response, in input) bool {
+	return c != nil && slices.ContainsFunc(c.alternatives, func(a alternative) bool { return a.proves(ctx, statusNumber, r, in) })
+}
+
 // holdsWith reports whether a's jq expression is true when the fields in replaced override those of the input.
 func (a alternative) holdsWith(ctx context.Context, in, replaced input) bool {
 	matches, err := holds(ctx, a.Expr, replace(in, replaced))

@@ -54,4 +54,7 @@
 //	    of a 429 or 401, for calls, polls, lookups and health checks.
 //	D9  A non-idempotent call does not start with an OAuth2 token that this worker is replacing
 //	    or may have replaced. A refresh waits for the responses to such calls, up to 30 s.
+//	D10 A 2xx with an HTML page completes a call only if response.success recognises its body. Without
+//	    poll, a response that starts an operation and gives its URL completes a call only if
+//	    response.success names its status.
 package yamlhandler

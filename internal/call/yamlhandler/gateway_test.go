@@ -35,35 +35,57 @@ func TestErrorPage_DecidesOnlyIfItsStatusIsNamed(t *testing.T) {
 	}
 }
 
-func TestPage_CompletesACallWithAWarning(t *testing.T) {
-	expect(t, callWith(t, ``, respond(200, gatewayPage)), "applied warning")
+// A 2xx with an HTML page is an unknown outcome, unless response.success recognises its body (yamlhandler/D10).
+func TestPage_CompletesACallOnlyIfRecognised(t *testing.T) {
+	expect(t, callWith(t, ``, respond(200, gatewayPage)), "unknown retry")
 	expect(t, callWith(t, ``, respond(200, `ok`, "Content-Type", "text/html")), "applied")
 	expect(t, callWith(t, `success: '.status == 404'`, respond(404, gatewayPage)), "applied warning")
 	for success, want := range map[string]string{
-		`.status == 200`:              "applied warning",
-		`true`:                        "applied warning",
-		`.body | test("error") | not`: "applied warning",
-		`.body | test("<h1>") | not`:  "applied warning",
-		`.body | length > 0`:          "applied warning",
-		`.status == 200 or (.body | test("Thanks"))`: "applied warning",
+		`.status == 200`:              "unknown retry",
+		`true`:                        "unknown retry",
+		`.body | test("error") | not`: "unknown retry",
+		`.body | test("<h1>") | not`:  "unknown retry",
+		`.body | length > 0`:          "unknown retry",
+		`.status == 200 or (.body | test("Thanks"))`: "unknown retry",
 		`.body | test("soon")`:                       "applied",
 		`.status == 200 and (.body | test("soon"))`:  "applied",
 		`.body.id != null`:                           "unknown retry",
 		`.body == "ok"`:                              "unknown retry",
 	} {
-		if o := callWith(t, `success: '`+success+`'`, respond(200, gatewayPage)); summary(o) != want {
+		if o := callWith(t, `success: '`+success+`'`, respond(200, gatewayPage)); summary(o) != want || (o.Cause == handler.Unproven) != (o.Kind == handler.Unknown) {
 			t.Errorf("%s: %s, want %s", success, summary(o), want)
 		}
 	}
 }
 
+// Without poll, an accepted operation completes a call only if response.success names its status (yamlhandler/D10).
+func TestAccepted_CompletesACallOnlyIfItsStatusIsNamed(t *testing.T) {
+	accepted := respond(202, `{"id":7}`, "Operation-Location", "/op")
+	for _, c := range []struct {
+		rules string
+		cannedResponse
+		want string
+	}{
+		{``, accepted, "unknown"},
+		{``, respond(202, ``, "Location", "/op"), "unknown"},
+		{``, respond(201, ``, "Azure-AsyncOperation", "/op"), "unknown"},
+		{``, respond(202, ``), "applied"},
+		{`success: '.body.id != null'`, accepted, "unknown"},
+		{`success: '.status < 300'`, accepted, "unknown"},
+		{`success: '.status == 202 and .body.done or .body.id != null'`, accepted, "unknown"},
+		{`success: '.status == 202'`, accepted, "applied value"},
+		{`success: 'IN(.status; 200, 202) and .body.id != null'`, accepted, "applied value"},
+	} {
+		o := callWith(t, c.rules, c.cannedResponse)
+		if summary(o) != c.want || o.Kind == handler.Unknown && !names(o.Description, "poll … response.success") {
+			t.Errorf("%s: %s (%s), want %s", c.rules, summary(o), o.Description, c.want)
+		}
+	}
+}
+
 func TestLoad_WarnsOfAConditionThatAPageMatches(t *testing.T) {
-	const maintenance = "response.success … HTML … 200 … result"
 	for rules, want := range map[string]string{
-		`success: '.status == 200'`:                   maintenance,
-		`success: 'IN(.status; 200, 201)'`:            maintenance,
-		`success: '.body | test("error") | not'`:      maintenance,
-		`success: '.body | test("ok")'`:               maintenance,
+		`success: '.status == 200'`:                   "",
 		`success: '.status == 201'`:                   "",
 		`success: '.status == 204'`:                   "",
 		`success: '.status == 200 and .body == null'`: "",
@@ -104,7 +126,7 @@ func TestVerify_CountsNoPageAsASuccess(t *testing.T) {
 func TestLoad_WarnsOfWhatAGatewayCanDoUnseen(t *testing.T) {
 	const once, get = `result: /id, idempotency: {honoured: false}, `, `request: {url: "http://h"}, `
 	for fields, want := range map[string]string{
-		simpleCall: "response.success … result",
+		simpleCall: "",
 		simpleCall + `result: /id, response: {success: '.status == 200'}`:            "",
 		simpleCall + `response: {success: '.status == 204'}`:                         "",
 		once + `request: {url: "http://h", method: PUT}`:                             "repeats … PUT",

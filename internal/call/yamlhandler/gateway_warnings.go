@@ -2,7 +2,6 @@ package yamlhandler
 
 import (
 	"maps"
-	"net/http"
 	"slices"
 
 	"go.yaml.in/yaml/v4"
@@ -16,14 +15,6 @@ func (p *parser) checkGateway(item *yaml.Node, e callEntry, d Request) {
 		if text != "" {
 			p.warnf(line, "%s", text)
 		}
-	}
-	const fix = `make response.success test for the API's own response, as in '.body.id != null', '.body == "ok"' or '.status == 204'; declaring result excludes only HTML`
-	switch {
-	case d.Result != "":
-	case !e.Response.Success.present():
-		warn(at(item, "request"), "any 2xx completes this call, even a gateway's HTML maintenance page: "+fix)
-	case d.rules.success.believesPage(http.StatusOK):
-		warn(e.Response.Success.line, "response.success also matches a gateway's HTML maintenance page with the status 200: "+fix)
 	}
 	if !d.repeatable() {
 		warn(at(item, "request", "method"), httpcall.MethodWarning(d.Method))

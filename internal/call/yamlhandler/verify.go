@@ -64,8 +64,6 @@ func (d Request) Verify(ctx context.Context, o Options, c handler.Call, concurre
 		if o.Kind != handler.Applied && o.Kind != handler.Accepted {
 			t.Error = o.Text()
 			t.Unknown = o.Kind == handler.Unknown && (t.Status == 0 || t.Status != d.Statuses.InProgress)
-		} else if t.Ref == "" && d.rules.success == nil && strings.Contains(o.Warning, httpcall.PageWarning) {
-			t.Error, t.Unknown = httpcall.PageWarning+": declare result or response.success", true
 		}
 		v.Trials[i] = t
 	}

@@ -92,6 +92,9 @@ const (
 	// NeverApplied, with NotApplied, means that no earlier call with the same idempotency key was applied either, and
 	// that none can still be.
 	NeverApplied
+	// Unproven, with Unknown, marks a 2xx that does not show the effect: an HTML page, or an operation that was only
+	// accepted. It may be how the API responds to every call, so an at-least-once call is not repeated (worker/W18).
+	Unproven
 )
 
 // Report describes a request for operators and for the circuit breaker.

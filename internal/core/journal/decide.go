@@ -182,6 +182,8 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 		if o.Cause != handler.NotSent {
 			o.Retry = handler.Final // a second call could be a second effect
 		}
+	case step.AtLeastOnce && o.Cause == handler.Unproven:
+		o.Retry = handler.Final
 	case o.Cause == handler.Conflict && j.earlierDoubt():
 		o.Kind, o.Retry = handler.Unknown, handler.Counted // the earlier call may still be running
 	case observed.Excused:
@@ -215,7 +217,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	switch {
 	case o.Kind == handler.Accepted && !polling:
 		return ""
-	case o.Kind == handler.Unknown && o.Retry == handler.Final && (polling || !step.Idempotent || j.Pending.IfNotFound):
+	case o.Kind == handler.Unknown && o.Retry == handler.Final && (polling || !step.Idempotent || j.Pending.IfNotFound || o.Cause == handler.Unproven):
 		return message.OutcomeUnknown
 	case o.Retry == handler.Final && o.Cause == handler.NotSent:
 		return message.InvalidPayload

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
@@ -72,6 +73,18 @@ func TestAtLeastOnce_UnsavedResultSpendsATry(t *testing.T) {
 		b.atLeastOnce(2, "mail", "record")
 		b.arm(control.Rule{Match: control.Match{Operation: "replace", Body: map[string]any{"/steps/mail/resultRef": "/mail"}}, Do: "drop"})
 		b.wantEnd(taskOfRun(1), message.AttemptsExhausted, journal.EffectUnknown, 2)
+	})
+}
+
+// A 2xx that proves nothing is not followed by another call, and a replay needs an assertion (worker/W18).
+func TestAtLeastOnce_UnprovenResponseIsNotRepeated(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.atLeastOnce(0, "mail")
+		b.script(handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Cause: handler.Unproven}, succeeded)
+		c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 1)
+		if got := c.Replay(time.Now()); got != claim.ReplayNeedsAssertion {
+			t.Errorf("a replay is %v, want it to need an assertion", got)
+		}
 	})
 }
 

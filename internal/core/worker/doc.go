@@ -60,7 +60,7 @@
 //	    its ancestors stopped. A failed read postpones it. Reads that take longer than that second
 //	    are repeated once, and then accepted. The final wait for a fleet rate's token does not count.
 //	W13 An at-least-once call gets no key. It is retried and replayed without a key window or an
-//	    assertion. Its unanswered call stays unknown after a later rejection.
+//	    assertion, except under W18. Its unanswered call stays unknown after a later rejection.
 //	W14 If its handler declares a number of attempts, one run makes at most that many at-least-once calls
 //	    of a step that may have been applied. An outage is no excuse, and an interrupted attempt counts.
 //	W15 A TryStep is called at most once, and its workflow continues after any outcome. The workflow function
@@ -71,4 +71,6 @@
 //	W17 A message whose claim id may not identify it starts no task, and is not dropped as another message's
 //	    duplicate. It is dead-lettered, unless its claim exists under its own MessageId, or it is a retry,
 //	    wake-up or replay of an accepted message. While that claim cannot be read, the message waits in place.
+//	W18 A 2xx that proves nothing fails an at-least-once call as OutcomeUnknown, so that only a replay with an
+//	    assertion repeats it. An operation that was accepted but cannot be polled fails an idempotent call likewise.
 package worker
