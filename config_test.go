@@ -126,7 +126,7 @@ func TestOptions_StepsInheritFromTheirTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := w.handlers[0].WithDefaults()
-	if a, b := h.Steps[0], h.Steps[1]; a.Digest == "" || a.Digest == b.Digest || b.Timeout != time.Minute || h.Retry.Attempts != 8 {
+	if a, b := h.Steps[0], h.Steps[1]; a.Digest == "" || a.Digest == b.Digest || b.Timeout != time.Minute || h.Retry.Attempts != 50 {
 		t.Errorf("handler = %+v", h)
 	}
 	if a, b := h.Steps[0].Probe(t.Context(), ""), h.Steps[1].Probe(t.Context(), ""); !errors.Is(a, message.ErrNoProbe) || b == nil || b.Error() != down.Error() {

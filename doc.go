@@ -190,13 +190,13 @@
 // Two changes to one account could run at once, and overwrite each other. [WithExclusive] runs one
 // task at a time for each exclusive key, across all workers:
 //
-//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
+//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
 //		oneeffect.WithExclusive(func(m accountChanged) string { return "account:" + m.Account }))
 //
 // To find an account's tasks when its owner calls, label them with [WithLabels], and pass the label
 // to [Worker.List]:
 //
-//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
+//	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
 //		oneeffect.WithLabels(func(m accountChanged) map[string]string { return map[string]string{"account": m.Account} }))
 //
 // A monthly bill needs no message. With [WithSchedule], the workers start one task at 02:00 on the
@@ -207,7 +207,7 @@
 //			run := map[string]string{"month": t.Payload.Local().Format("2006-01")}
 //			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", run)
 //		},
-//		oneeffect.WithAttempts(50), oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
+//		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 //
 // # Testing
 //

@@ -19,7 +19,7 @@ type (
 )
 
 func registerSeats(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
 		oneeffect.WithExclusive(func(m accountChanged) string { return "account:" + m.Account }))
 }
 

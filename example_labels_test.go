@@ -8,7 +8,7 @@ import (
 )
 
 func registerLabelledSeats(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(w, "seats.sync", syncSeats,
 		oneeffect.WithLabels(func(m accountChanged) map[string]string { return map[string]string{"account": m.Account} }))
 }
 

@@ -20,7 +20,7 @@ func ExampleWithSchedule() {
 			run := map[string]string{"month": t.Payload.Local().Format("2006-01")}
 			return oneeffect.PostJSON[struct{}](ctx, t, "https://billing.example/runs", run)
 		},
-		oneeffect.WithAttempts(50), oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
+		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 	if err := w.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}

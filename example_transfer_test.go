@@ -33,7 +33,7 @@ var byAccount = oneeffect.WithExclusive(func(e entry) string { return "account:"
 
 func registerTransfers(w *oneeffect.Worker) {
 	oneeffect.HandleWorkflow(w, "transfer", transferMoney)
-	oneeffect.HandleWorkflow(w, "balance.add", addToBalance, oneeffect.WithAttempts(50), byAccount)
+	oneeffect.HandleWorkflow(w, "balance.add", addToBalance, byAccount)
 }
 
 // transferMoney undoes its debit with a child, because a compensation would run without the account's key.

@@ -27,8 +27,7 @@ import (
 // plain replay is therefore rejected. Start it again from its first step with "taskctl dead-letters replay KEY --queue
 // QUEUE --new-key --reason TEXT".
 //
-// Pass [WithAttempts] for idempotent calls, or a few minutes of 500s fail the task and block its key. A parent's
-// compensation runs without its children's keys, so undo an exclusive child with another one.
+// A parent's compensation runs without its children's keys, so undo an exclusive child with another one.
 //
 // key receives the payload of the task's message, and must not block. If it returns the empty string or panics, the
 // task fails as InvalidPayload. A task must not wait for another with its key, so the descendants of an exclusive

@@ -21,8 +21,7 @@
   auth: none                            # or env:NAME, file:PATH, entra:SCOPE, basic, oauth2
   result: /id                           # the result's reference, if there is no Location header
   retry:
-    attempts: 50                        # calls with an unknown outcome before the task fails: over 3 hours
-    backoff: 2s..5m
+    backoff: 2s..5m                     # with the default of 50 attempts, over 3 hours of unknown outcomes
 
 # A print shop that ignores keys. The call is never repeated: its first failure
 # dead-letters the task, and an operator checks whether the letter was printed.

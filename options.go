@@ -39,8 +39,8 @@ func AtMostOnce() Idempotency { return Idempotency{atMostOnce: true} }
 // out, the worker retries it, and the customer may get two. A replay needs no assertion either. The call may be a
 // compensation, but cannot have one. If a second effect would do harm, declare [AtMostOnce].
 //
-// Pass [WithAttempts] to limit the repeats. Without it, calls during an outage spend no try. If the API then sends each
-// text but responds too late, the customer can get one a minute until the task's deadline.
+// The call has at most 8 effects, also in an outage, until an operator replays the task. [WithAttempts] lowers that
+// limit, and can raise it only for the one call of [Handle].
 func AtLeastOnce() Idempotency { return Idempotency{atLeastOnce: true} }
 
 // ReadOnly declares a step of a workflow that has no effect, such as reading a price, the time or a random value. The
@@ -100,18 +100,18 @@ func WithTimeout(d time.Duration) Option {
 }
 
 // WithAttempts sets how many calls may have an unknown outcome before the task fails as AttemptsExhausted. Each such
-// call is a try, and the default is 8. With WithAttempts(3), a charge that gets a 429 and then times out three times
+// call is a try, and the default is 50. With WithAttempts(3), a charge that gets a 429 and then times out three times
 // fails after its fourth call, because the 429 applied nothing. A [Middleware] that fails before any call spends a try
 // too.
 //
-// With the default backoff, 8 tries last about four minutes, and 50 over three hours. Prefer the latter for [Idempotent]
-// calls, above all with [WithExclusive].
+// With the default backoff, 8 tries last about four minutes, and 50 over three hours. The tries of an [Idempotent] call
+// also end with its key window.
 //
 // A call during an outage or a crash normally spends no try. Nor does an [Idempotent] or [ReadOnly] call that returns a
 // driver's dial error, unless the host name is unknown. To limit the wait for an outage, use [WithDeadline].
 //
-// An [AtLeastOnce] call is the exception: with this option, each unknown outcome spends a try. The customer then gets
-// at most n notifications from that step, until an operator replays the task.
+// An [AtLeastOnce] call is the exception: each unknown outcome spends a try, because it may be another notification. Such
+// a step has the smaller of n and 8 tries. The one call of [Handle] has n, or 8 by default.
 func WithAttempts(n int) Option {
 	return func(o *options) {
 		o.task.retry.Attempts, o.task.retry.Declared = n, true

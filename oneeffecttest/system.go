@@ -44,7 +44,7 @@ type Options struct {
 	// Downstream receives every request of YAML handlers and of Worker.HTTPClient, whatever
 	// its host. If it is nil in a test that runs in real time, the requests go to the network.
 	Downstream http.Handler
-	// Timeout limits each wait. The default is one virtual hour, or two real minutes. Virtual
+	// Timeout limits each wait. The default is six virtual hours, or two real minutes. Virtual
 	// time in which every task sleeps or waits for a signal does not count.
 	Timeout time.Duration
 	// RequiresSession states whether the worker's queue or subscription has sessions. By default
@@ -174,7 +174,7 @@ func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
 	if realTime {
 		o.Timeout = cmp.Or(o.Timeout, 2*time.Minute)
 	}
-	o.Timeout = cmp.Or(o.Timeout, time.Hour)
+	o.Timeout = cmp.Or(o.Timeout, 6*time.Hour) // outlasts the default tries
 	o.MaxMessage = cmp.Or(o.MaxMessage, orchestratorsvc.Defaults().MaxMessage)
 	if err := o.checkTier(); err != nil {
 		t.Fatal("oneeffecttest:", err)

@@ -13,7 +13,7 @@ import (
 
 func registerWithdrawals(ctx context.Context, w *oneeffect.Worker, pool *sql.DB) error {
 	db := sqltx.New(w, pool, sqltx.PostgreSQL)
-	sqltx.Handle(db, "withdraw", withdraw, oneeffect.WithAttempts(50))
+	sqltx.Handle(db, "withdraw", withdraw)
 	return db.CreateTables(ctx)
 }
 

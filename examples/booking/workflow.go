@@ -35,11 +35,11 @@ func consumeTrips(cfg oneeffect.Config) oneeffect.Config {
 }
 
 func register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "TripRequested", book, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(w, "TripRequested", book)
 	for _, v := range vendors {
 		oneeffect.Handle(w, v.name, v.idempotency, func(ctx context.Context, t oneeffect.Task[trip]) (created, error) {
 			return oneeffect.PostJSON[created](ctx, t, v.url, t.Payload)
-		}, oneeffect.WithAttempts(50)) // an AtMostOnce call is still made only once
+		})
 	}
 }
 

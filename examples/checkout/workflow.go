@@ -24,7 +24,7 @@ type (
 var day = oneeffect.Idempotent(24 * time.Hour) // the shop retains a key for a day
 
 func register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "order.place", checkout, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(w, "order.place", checkout)
 }
 
 func checkout(wf *oneeffect.Workflow[order]) (string, error) {

@@ -27,12 +27,11 @@ func consumeClinic(cfg oneeffect.Config) oneeffect.Config {
 	return cfg
 }
 
-// register labels each visit with its patient, for the erase. With the default attempts, a few minutes of 500s would
-// fail a task.
+// register labels each visit with its patient, for the erase.
 func (c *clinic) register() {
-	oneeffect.HandleWorkflow(c.worker, "visit", c.visit, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(c.worker, "visit", c.visit,
 		oneeffect.WithLabels(func(v visit) map[string]string { return labels(v.Patient) }))
-	oneeffect.HandleWorkflow(c.worker, "import", c.importFile, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(c.worker, "import", c.importFile)
 }
 
 func labels(patient string) map[string]string { return map[string]string{"patient": patient} }

@@ -18,11 +18,11 @@ type customer struct {
 // that does not deduplicate, declare oneeffect.AtMostOnce() instead.
 func register(w *oneeffect.Worker) {
 	oneeffect.Handle(w, "letter.print", oneeffect.AtMostOnce(), printLetter)
-	oneeffect.HandleWorkflow(w, "order.place", placeOrder, oneeffect.WithAttempts(50))
-	oneeffect.Handle(w, "item.reserve", idempotent, reserve, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(w, "order.place", placeOrder)
+	oneeffect.Handle(w, "item.reserve", idempotent, reserve)
 	oneeffect.Handle(w, "customer.create", oneeffect.Idempotent(24*time.Hour),
 		func(ctx context.Context, t oneeffect.Task[customer]) (string, error) {
 			created, err := oneeffect.PostJSON[customer](ctx, t, crmURL+"/customers", t.Payload)
 			return created.ID, err
-		}, oneeffect.WithAttempts(50))
+		})
 }

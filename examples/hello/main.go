@@ -19,7 +19,7 @@ func register(w *oneeffect.Worker) {
 		func(ctx context.Context, t oneeffect.Task[customer]) (string, error) {
 			created, err := oneeffect.PostJSON[customer](ctx, t, os.Getenv("CRM_URL")+"/customers", t.Payload)
 			return created.ID, err
-		}, oneeffect.WithAttempts(50))
+		})
 }
 
 func main() {

@@ -16,9 +16,9 @@ func consumeJobs(cfg oneeffect.Config) oneeffect.Config {
 }
 
 func register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "nightly", invoiceAll, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(w, "nightly", invoiceAll,
 		oneeffect.WithSchedule("30 3 * * *", "Europe/Berlin", oneeffect.MissedAll))
-	oneeffect.Handle(w, "invoice", oneeffect.Idempotent(24*time.Hour), createInvoice, oneeffect.WithAttempts(50))
+	oneeffect.Handle(w, "invoice", oneeffect.Idempotent(24*time.Hour), createInvoice)
 }
 
 func invoiceAll(wf *oneeffect.Workflow[oneeffect.Occurrence]) (string, error) {

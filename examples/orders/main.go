@@ -53,7 +53,7 @@ func main() {
 		log.Fatal("set CARRIER_URL to the URL of the carrier's API")
 	}
 	w := oneeffect.NewWorker(cfg)
-	oneeffect.Handle(w, "OrderPlaced", oneeffect.Idempotent(24*time.Hour), ship, oneeffect.WithAttempts(50))
+	oneeffect.Handle(w, "OrderPlaced", oneeffect.Idempotent(24*time.Hour), ship)
 	if err := w.Run(ctx); err != nil {
 		log.Fatal(err)
 	}

@@ -37,8 +37,8 @@ func consumePayouts(cfg oneeffect.Config) oneeffect.Config {
 func (p providers) register(w *oneeffect.Worker) {
 	// One tenant's backlog, 401 or 429 does not hold back the others.
 	perTenant := oneeffect.WithTenant(func(m payment) string { return m.Tenant }, 4)
-	oneeffect.HandleWorkflow(w, "payout", p.pay, perTenant, oneeffect.WithAttempts(50))
-	oneeffect.HandleWorkflow(w, "transfer", p.follow, perTenant) // its email is AtLeastOnce, so more attempts could send more
+	oneeffect.HandleWorkflow(w, "payout", p.pay, perTenant)
+	oneeffect.HandleWorkflow(w, "transfer", p.follow, perTenant)
 }
 
 // pay starts a transfer, unless the payout is withdrawn within a minute.

@@ -16,13 +16,10 @@ type customer struct {
 
 // register adds the handlers. The CRM retains an idempotency key for 24 hours; for an API
 // that does not deduplicate, declare oneeffect.AtMostOnce() instead.
-//
-// With 50 attempts, a task outlasts three hours of 500s; the default gives up after four minutes.
-// Give oneeffect.AtLeastOnce() far fewer, because each attempt can repeat its effect.
 func register(w *oneeffect.Worker) {
 	oneeffect.Handle(w, "customer.create", oneeffect.Idempotent(24*time.Hour),
 		func(ctx context.Context, t oneeffect.Task[customer]) (string, error) {
 			created, err := oneeffect.PostJSON[customer](ctx, t, crmURL+"/customers", t.Payload)
 			return created.ID, err
-		}, oneeffect.WithAttempts(50))
+		})
 }

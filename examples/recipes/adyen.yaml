@@ -16,4 +16,3 @@
     rejected: '.body.resultCode | IN("Refused", "Cancelled", "Error")'
     retry: '.status == 422 and (.body.errorCode == "704" or .headers["transient-error"] == "true")' # 704: in progress
   result: /pspReference
-  retry: { attempts: 50 }

@@ -15,4 +15,3 @@
     success: '.body.status | IN("COMPLETED", "PARTIALLY_REFUNDED", "REFUNDED")'
     rejected: '.body.status | IN("DECLINED", "FAILED")'
   result: /id
-  retry: { attempts: 50 }

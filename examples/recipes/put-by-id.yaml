@@ -11,4 +11,3 @@
   auth: env:API_TOKEN
   idempotency: { honoured: true, scheme: natural, window: 7d }
   response: { success: '.status == 201 or .status == 412' }
-  retry: { attempts: 50 }

@@ -14,4 +14,3 @@
     inProgress: 409
     replayedHeader: Idempotent-Replayed
   result: /id
-  retry: { attempts: 50 }

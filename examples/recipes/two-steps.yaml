@@ -2,7 +2,6 @@
 # The second step uses the first one's result. Each has its own key, and a finished step is not repeated.
 # Tested against a local stand-in (make recipes), not against a real service.
 - type: account.open
-  retry: { attempts: 50 }
   steps:
     - name: customer
       request: { url: "${API_URL}/customers", json: '{name: .payload.name}' }

@@ -10,14 +10,13 @@ func consumeSeats(cfg oneeffect.Config) oneeffect.Config {
 }
 
 // register gives changes and invoices the same exclusive key, so that no account is invoiced during a change.
-// With the default attempts, a few minutes of 500s would fail the tasks and block their accounts.
 func (b billing) register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "seats.change", b.changeSeats, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(w, "seats.change", b.changeSeats,
 		oneeffect.WithExclusive(func(c change) string { return exclusiveKey(c.Account) }),
 		oneeffect.WithLabels(func(c change) map[string]string { return labels(c.Account) }))
-	oneeffect.HandleWorkflow(w, "billing.month", b.billAll, oneeffect.WithAttempts(50),
+	oneeffect.HandleWorkflow(w, "billing.month", b.billAll,
 		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
-	oneeffect.Handle(w, "billing.invoice", idempotent, b.createInvoice, oneeffect.WithAttempts(50),
+	oneeffect.Handle(w, "billing.invoice", idempotent, b.createInvoice,
 		oneeffect.WithExclusive(func(i invoice) string { return exclusiveKey(i.Account) }),
 		oneeffect.WithLabels(func(i invoice) map[string]string { return labels(i.Account) }))
 }

@@ -16,7 +16,7 @@ func consumeOrders(cfg oneeffect.Config) oneeffect.Config {
 }
 
 func register(w *oneeffect.Worker) {
-	oneeffect.Handle(w, "OrderPlaced", oneeffect.Idempotent(24*time.Hour), ship, oneeffect.WithAttempts(50))
+	oneeffect.Handle(w, "OrderPlaced", oneeffect.Idempotent(24*time.Hour), ship)
 }
 
 func ship(ctx context.Context, t oneeffect.Task[order]) (string, error) {

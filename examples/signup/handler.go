@@ -20,10 +20,10 @@ type customer struct {
 // register adds the handlers. The CRM retains an idempotency key for 24 hours; for an API
 // that does not deduplicate, declare oneeffect.AtMostOnce() instead.
 func register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "customer.signup", signup, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(w, "customer.signup", signup)
 	oneeffect.Handle(w, "customer.create", oneeffect.Idempotent(24*time.Hour),
 		func(ctx context.Context, t oneeffect.Task[customer]) (string, error) {
 			created, err := oneeffect.PostJSON[customer](ctx, t, crmURL+"/customers", t.Payload)
 			return created.ID, err
-		}, oneeffect.WithAttempts(50))
+		})
 }

@@ -22,7 +22,7 @@ type (
 )
 
 func registerInvoice(w *oneeffect.Worker) {
-	steps := oneeffect.HandleSteps[purchase](w, "order.invoice", oneeffect.WithAttempts(50), oneeffect.WithConcurrency(4))
+	steps := oneeffect.HandleSteps[purchase](w, "order.invoice", oneeffect.WithConcurrency(4))
 	charged := oneeffect.AddStep(steps, "charge", oneeffect.Idempotent(24*time.Hour),
 		func(ctx context.Context, t oneeffect.Task[purchase]) (charge, error) {
 			return oneeffect.PostJSON[charge](ctx, t, chargesURL, t.Payload)

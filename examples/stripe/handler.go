@@ -50,7 +50,7 @@ func register(w *oneeffect.Worker, secretKey string) {
 			return payment{}, classify(err)
 		}
 		return payment{ID: intent.ID, Status: intent.Status}, nil
-	}, oneeffect.WithAttempts(50))
+	})
 }
 
 // classify tells the worker what an SDK error means for the charge. It drops the SDK's error text, which

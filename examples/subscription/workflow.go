@@ -18,7 +18,7 @@ func consumeSubscriptions(cfg oneeffect.Config) oneeffect.Config {
 }
 
 func register(w *oneeffect.Worker) {
-	oneeffect.HandleWorkflow(w, "Subscribed", bill, oneeffect.WithAttempts(50))
+	oneeffect.HandleWorkflow(w, "Subscribed", bill)
 }
 
 const day = 24 * time.Hour

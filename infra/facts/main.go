@@ -106,7 +106,7 @@ func anywhere(string) string { return "https://downstream.example" }
 
 func declaredHandler(h *handler.Handler) constraints.Handler {
 	return constraints.Handler{
-		Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: h.AtLeastOnce(),
+		Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: h.AtLeastOnce(), DefaultAttempts: !h.Retry.Declared,
 		Call: constraints.Is(h.Type+" request.timeout", h.Timeout()), Calls: constraints.Constant(h.Type+" steps", len(h.Steps)),
 		KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
 		Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),

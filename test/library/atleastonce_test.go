@@ -130,20 +130,20 @@ func TestAtLeastOnce_ChildNeedsNoOperator(t *testing.T) {
 	})
 }
 
-// Timeouts open the circuit breaker, whose trials must spend the declared tries too (worker/W14).
-func TestAtLeastOnce_TrialsSpendDeclaredAttempts(t *testing.T) {
-	const tasks, attempts, timeouts = 2, 4, 17 // the timeouts exceed the default of 8 tries each
+// Timeouts open the circuit breaker, whose trials must spend the tries too (worker/W14).
+func TestAtLeastOnce_TrialsSpendTries(t *testing.T) {
+	const tasks, attempts, byDefault = 2, 4, 8
 	repeats, limited, soon := oneeffect.AtLeastOnce(), oneeffect.WithAttempts(attempts), oneeffect.WithBackoff(time.Second, time.Second)
 	for name, c := range map[string]struct {
 		register func(*oneeffect.Worker)
 		retry    string
-		limited  bool
+		tries    int
 	}{
-		"yaml":         {retry: "{attempts: 4}", limited: true},
-		"yaml default": {retry: "{backoff: 1s..1s}"},
-		"go":           {register: func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", repeats, postNumber, limited) }, limited: true},
-		"go default":   {register: func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", repeats, postNumber, soon) }},
-		"workflow": {limited: true, register: func(w *oneeffect.Worker) {
+		"yaml":         {retry: "{attempts: 4}", tries: attempts},
+		"yaml default": {retry: "{backoff: 1s..1s}", tries: byDefault},
+		"go":           {register: func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", repeats, postNumber, limited) }, tries: attempts},
+		"go default":   {register: func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", repeats, postNumber, soon) }, tries: byDefault},
+		"workflow": {tries: attempts, register: func(w *oneeffect.Worker) {
 			oneeffect.HandleWorkflow(w, "t", func(wf *oneeffect.Workflow[int]) (struct{}, error) {
 				return oneeffect.RunStep(wf, "text", repeats, postNumber)
 			}, limited)
@@ -156,19 +156,15 @@ func TestAtLeastOnce_TrialsSpendDeclaredAttempts(t *testing.T) {
 				o.Config.HandlersYAML = fmt.Appendf(nil, `[{type: t, request: {url: "https://api.example"}, idempotency: {honoured: false, atLeastOnce: true}, retry: %s}]`, c.retry)
 			}
 			o.Downstream = http.HandlerFunc(func(_ http.ResponseWriter, _ *http.Request) {
-				if calls.Add(1) <= timeouts {
-					time.Sleep(time.Minute)
-				}
+				calls.Add(1)
+				time.Sleep(time.Minute)
 			})
 			oneeffecttest.Run(t, o, func(t *testing.T, sys *oneeffecttest.System) {
 				for n := range tasks {
 					sys.Send(oneeffecttest.Message{Body: fmt.Sprint(n)})
 				}
 				sys.Drain()
-				wantCalls, wantDead := int32(timeouts+tasks), 0
-				if c.limited {
-					wantCalls, wantDead = attempts*tasks, tasks
-				}
+				wantCalls, wantDead := int32(c.tries*tasks), tasks
 				if calls.Load() != wantCalls || len(sys.DeadLetters()) != wantDead {
 					t.Errorf("%d calls and %d dead letters, want %d and %d", calls.Load(), len(sys.DeadLetters()), wantCalls, wantDead)
 				}

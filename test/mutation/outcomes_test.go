@@ -9,13 +9,18 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W14", "an at-least-once call spends no try in an outage", "core/journal/decide.go",
-		`if retry.LimitsEffects(step) && o.Kind`, `if false && o.Kind`,
+		`if step.AtLeastOnce && o.Kind`, `if false && o.Kind`,
 		"core/worker.TestAtLeastOnce_EveryUnknownOutcomeSpendsATry",
 	},
 	{
 		"W14", "an at-least-once call spends no try in a crash", "core/journal/decide.go",
 		`return lost > 0 && `, `return false && `,
 		"core/worker.TestAtLeastOnce_EveryUnknownOutcomeSpendsATry",
+	},
+	{
+		"W14", "an at-least-once step gets the tries of an idempotent one", "core/handler/handler.go",
+		`return min(r.Attempts, fewAttempts)`, `return r.Attempts`,
+		"core/worker.TestAtLeastOnce_HasAtMostEightEffects",
 	},
 	{
 		"W18", "an at-least-once call is repeated after a page", "core/journal/decide.go",

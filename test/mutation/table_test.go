@@ -249,7 +249,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W3", "unknown outcomes are not counted", "core/journal/decide.go",
-		`j.Pending.Failures+1 >= c.Retry.Attempts-j.lostTries(step, c.Retry, c.LostLeases)`, `false`,
+		`j.triesLeft(step, c.Retry) <= 1+j.lostTries(step, c.LostLeases)`, `false`,
 		"core/worker.TestRetry_AlwaysEnds",
 	},
 }

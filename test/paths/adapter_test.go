@@ -52,7 +52,7 @@ type site struct {
 func emulated(t *testing.T) *site {
 	f := fixture.New(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: namespace()}})
 	return &site{
-		fixture: f, patience: time.Hour, moment: time.Second,
+		fixture: f, patience: 6 * time.Hour, moment: time.Second,
 		reach:   func(s *process.Settings, id string) process.Deps { return services.Connect(f, s, id) },
 		openBus: func() *azservicebus.Client { return f.ServiceBusSDK("producer") },
 		openClaims: func() *azcosmos.ContainerClient {

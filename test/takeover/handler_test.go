@@ -14,7 +14,7 @@ type placedOrder struct {
 }
 
 func registerOrders(w *oneeffect.Worker, payURL, shipURL string) {
-	steps := oneeffect.HandleSteps[placedOrder](w, "order.place", oneeffect.WithAttempts(50))
+	steps := oneeffect.HandleSteps[placedOrder](w, "order.place")
 	oneeffect.AddStep(steps, "charge", oneeffect.Idempotent(24*time.Hour),
 		func(ctx context.Context, t oneeffect.Task[placedOrder]) (json.RawMessage, error) {
 			t.IdempotencyKey = "order-" + t.Payload.OrderID

@@ -108,7 +108,7 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	d.Tenants = p.tenants(item, e.Limits.Tenant, e.Limits.TenantConcurrency)
 	d.Exclusive = p.exclusive(item, e.Limits.Exclusive)
 	if d.Exclusive != nil {
-		p.warnOfBlockedKeys(item, d)
+		p.warnOfBlockedKeys(d)
 	}
 	d.Labels = p.labels(item, e.Labels)
 	d.Limits.FleetRate = message.Rate(e.Limits.FleetRate)

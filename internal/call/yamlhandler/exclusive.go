@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -56,15 +55,11 @@ func (e limitExpr) keyError(err error) error {
 }
 
 // warnOfBlockedKeys warns of the settings with which an ordinary failure leaves an exclusive handler's key held.
-func (p *parser) warnOfBlockedKeys(item *yaml.Node, d Declared) {
+func (p *parser) warnOfBlockedKeys(d Declared) {
 	for _, r := range d.Requests {
 		if (r.Method == http.MethodGet || r.Method == http.MethodHead) && !r.ReadOnly && r.Compensates == "" {
 			p.warnf(r.line, "this %s counts as an effect, so a later failure blocks the exclusive key: if it only reads, make it a step with readOnly: true in place of idempotency; "+
 				"that changes the handler, so let started tasks finish first", r.Method)
 		}
-	}
-	if !d.Retry.Declared && slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Idempotent }) {
-		atLeastOnce := slices.ContainsFunc(d.Requests, func(r Request) bool { return r.AtLeastOnce })
-		p.warnf(at(item, "limits", "exclusive"), "%s", exclusive.AttemptsWarning("retry.attempts", atLeastOnce))
 	}
 }

@@ -50,7 +50,7 @@ func TestReadHandlers_RepositoryFileDeclaresTheDemoHandlers(t *testing.T) {
 			Idempotent: true, Header: "Idempotency-Key", Form: Bare, KeyWindow: 24 * time.Hour,
 			Statuses: httpcall.Rules{InProgress: 409, ReplayedHeader: "Idempotent-Replayed"}, Result: "/id",
 		}},
-		Retry: handler.RetryPolicy{Attempts: 50, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute, Declared: true},
+		Retry: handler.RetryPolicy{Attempts: 50, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute},
 	}, {
 		Type:     "letter.print",
 		Requests: []Request{{Method: "POST", URL: "https://print:8443/v1/letters", Timeout: 20 * time.Second, Result: "/id"}},

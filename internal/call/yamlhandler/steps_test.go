@@ -43,7 +43,7 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := loaded.Handlers[0]
-	retry := handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}
+	retry := handler.RetryPolicy{Attempts: 50, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}
 	if h.Type != "customer.welcome" || h.Retry != retry || h.Limits != (message.Limits{}) || h.Idempotent() || h.KeyWindow() != time.Hour || h.Timeout() != 20*time.Second {
 		t.Errorf("handler = %+v", h)
 	}

@@ -51,9 +51,22 @@ type RetryPolicy struct {
 	Declared               bool // the handler itself sets Attempts
 }
 
-// LimitsEffects reports whether Attempts is an upper limit of the step's effects in one run. Every call of such a step
-// that may have been applied spends a try, whatever the cause (worker/W14).
-func (r RetryPolicy) LimitsEffects(step Step) bool { return r.Declared && step.AtLeastOnce }
+const (
+	defaultAttempts = 50 // over three hours with the default backoff
+	fewAttempts     = 8  // see RetryPolicy.LimitOf
+)
+
+// LimitOf returns how many of the task's tries one step may spend.
+//
+// Each try of an at-least-once call can be another effect (worker/W14). So the call gets few, unless it is the
+// handler's only call and the handler declares more. A non-idempotent call spends a try only if it was not sent, and
+// gets few by default too.
+func (r RetryPolicy) LimitOf(step Step) int {
+	if step.AtLeastOnce && step.Name != "" || !r.Declared && (step.AtLeastOnce || !step.Idempotent) {
+		return min(r.Attempts, fewAttempts)
+	}
+	return r.Attempts
+}
 
 // ForMiddleware returns the retry policy for a failure in a middleware. Such a failure precedes the call, so it
 // may be retried even if the call itself must not be repeated.
@@ -233,7 +246,7 @@ func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 		return r
 	}
 	r.BackoffMax = cmp.Or(r.BackoffMax, max(r.BackoffMin, 5*time.Minute))
-	r.Attempts, r.BackoffMin = cmp.Or(r.Attempts, 8), cmp.Or(r.BackoffMin, min(r.BackoffMax, 2*time.Second))
+	r.Attempts, r.BackoffMin = cmp.Or(r.Attempts, defaultAttempts), cmp.Or(r.BackoffMin, min(r.BackoffMax, 2*time.Second))
 	return r
 }
 

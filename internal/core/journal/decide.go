@@ -111,7 +111,7 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 // The handler has classified the response. For example, a 400 is NotApplied and Final, so the run fails without an effect.
 // A timeout is Unknown, so an idempotent call is repeated with its key, and any other fails with an unknown effect.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
-	o = j.review(step, o, c.Retry)
+	o = j.review(step, o)
 	d := Decision{Outcome: o.Kind, Description: o.Description}
 	if o.Kind == handler.Applied {
 		d.Action, d.Result = Continue, o.Result
@@ -145,10 +145,10 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 }
 
 // review returns the observation with the outcome that the decision is based on.
-func (j *Journal) review(step handler.Step, o Observation, retry handler.RetryPolicy) Observation {
+func (j *Journal) review(step handler.Step, o Observation) Observation {
 	o.rejected, o.ownWait = o.Definite() && o.Class == "", o.Cause == handler.NotSent
 	o.Outcome = j.interpret(step, o)
-	if retry.LimitsEffects(step) && o.Kind == handler.Unknown && o.Retry == handler.Free {
+	if step.AtLeastOnce && o.Kind == handler.Unknown && o.Retry == handler.Free {
 		o.Retry = handler.Counted // the call may have had an effect, and the tries limit how many there are
 	}
 	return o
@@ -229,7 +229,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 		return message.KeyWindowPassed
 	case o.Retry == handler.Free && c.Now.Add(j.requestedWait(o, c)).After(c.Deadline):
 		return message.DeadlinePassed
-	case o.Retry == handler.Counted && j.Pending.Failures+1 >= c.Retry.Attempts-j.lostTries(step, c.Retry, c.LostLeases):
+	case o.Retry == handler.Counted && j.triesLeft(step, c.Retry) <= 1+j.lostTries(step, c.LostLeases):
 		return message.AttemptsExhausted
 	}
 	return ""
@@ -249,10 +249,16 @@ func (j *Journal) failure(step handler.Step, o Observation, reason string) (Fail
 	return f, nil
 }
 
+// triesLeft returns how many tries the pending step has, apart from its lostTries. The steps of a fixed list share
+// Pending.Failures. This step has spent no more of those than it has had retries.
+func (j *Journal) triesLeft(step handler.Step, retry handler.RetryPolicy) int {
+	return min(retry.Attempts-j.Pending.Failures, retry.LimitOf(step)-min(j.Pending.Failures, j.Pending.Retries))
+}
+
 // lostTries returns how many tries the pending step has spent in attempts that ended without a write. Any of the
 // lostLeases may have made the call, unless it preceded the step.
-func (j *Journal) lostTries(step handler.Step, retry handler.RetryPolicy, lostLeases int) int {
-	if !retry.LimitsEffects(step) {
+func (j *Journal) lostTries(step handler.Step, lostLeases int) int {
+	if !step.AtLeastOnce {
 		return 0
 	}
 	return max(min(lostLeases, j.Pending.Unrecorded-1), 0)
@@ -261,8 +267,8 @@ func (j *Journal) lostTries(step handler.Step, retry handler.RetryPolicy, lostLe
 // LostLastTry reports whether an attempt that ended without a write has spent the pending step's last try, so that the
 // step must not be called again (worker/W14).
 func (j *Journal) LostLastTry(step handler.Step, retry handler.RetryPolicy, lostLeases int) bool {
-	lost := j.lostTries(step, retry, lostLeases)
-	return lost > 0 && j.Pending.Failures+lost >= retry.Attempts
+	lost := j.lostTries(step, lostLeases)
+	return lost > 0 && lost >= j.triesLeft(step, retry)
 }
 
 // requestedWait returns the wait that the downstream has asked for, as with Retry-After. It shortens that wait only if

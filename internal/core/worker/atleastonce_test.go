@@ -28,11 +28,11 @@ func TestAtLeastOnce_OutlastsTheKeyWindow(t *testing.T) {
 	})
 }
 
-// If the handler declares its attempts, no cause of an unknown outcome lets a run make more calls (worker/W14).
+// No cause of an unknown outcome lets a run make more calls than it has tries (worker/W14).
 func TestAtLeastOnce_EveryUnknownOutcomeSpendsATry(t *testing.T) {
 	unavailable := handler.Outcome{Kind: handler.Unknown, Retry: handler.Free, Report: handler.Report{Status: 503}}
 	for name, c := range map[string]struct {
-		attempts int // 0 is the default
+		attempts int
 		mail     []handler.Outcome
 		reason   string
 	}{
@@ -42,7 +42,6 @@ func TestAtLeastOnce_EveryUnknownOutcomeSpendsATry(t *testing.T) {
 		"timeout, then a crash": {2, []handler.Outcome{timedOut, crashed}, message.AttemptsExhausted},
 		"a crash with one left": {2, []handler.Outcome{crashed, succeeded}, ""},
 		"429 has no effect":     {2, []handler.Outcome{timedOut, throttled, throttled, succeeded}, ""},
-		"not declared":          {0, append(slices.Repeat([]handler.Outcome{unavailable}, 9), succeeded), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -55,6 +54,38 @@ func TestAtLeastOnce_EveryUnknownOutcomeSpendsATry(t *testing.T) {
 				b.wantEnd(taskOfRun(1), c.reason, journal.EffectUnknown, len(c.mail))
 				b.script(timedOut)
 				b.wantEnd(taskOfRun(2), c.reason, journal.EffectUnknown, len(c.mail)+c.attempts)
+			})
+		})
+	}
+}
+
+// A step has at most 8 effects, whatever its handler declares and its earlier steps have spent. Only a handler that is
+// one call can declare more (worker/W14).
+func TestAtLeastOnce_HasAtMostEightEffects(t *testing.T) {
+	unavailable := handler.Outcome{Kind: handler.Unknown, Retry: handler.Free, Report: handler.Report{Status: 503}}
+	for name, c := range map[string]struct {
+		steps    []string // nil for a handler that is one call
+		attempts int      // 0 is the default
+		before   []handler.Outcome
+		calls    int
+	}{
+		"one call":               {nil, 0, nil, 8},
+		"one call that declares": {nil, 12, nil, 12},
+		"a step":                 {[]string{"mail", "record"}, 0, nil, 8},
+		"a step, with 50":        {[]string{"mail", "record"}, 50, nil, 8},
+		"a step, with a crash":   {[]string{"mail", "record"}, 0, []handler.Outcome{crashed}, 8},
+		"after a failing step":   {[]string{"charge", "mail"}, 0, append(slices.Repeat([]handler.Outcome{timedOut}, 10), succeeded), 11 + 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEnv(t, func(t *testing.T, b *env) {
+				if c.steps == nil {
+					b.handler.Steps[0].AtLeastOnce, b.handler.Steps[0].KeyWindow = true, 0
+				} else {
+					b.atLeastOnce(0, c.steps...)
+				}
+				b.handler.Retry = handler.RetryPolicy{Attempts: c.attempts, Declared: c.attempts > 0}.WithDefaults(true)
+				b.script(append(c.before, unavailable)...)
+				b.wantEnd(taskOfRun(1), message.AttemptsExhausted, journal.EffectUnknown, c.calls)
 			})
 		})
 	}

@@ -61,8 +61,9 @@
 //	    are repeated once, and then accepted. The final wait for a fleet rate's token does not count.
 //	W13 An at-least-once call gets no key. It is retried and replayed without a key window or an
 //	    assertion, except under W18. Its unanswered call stays unknown after a later rejection.
-//	W14 If its handler declares a number of attempts, one run makes at most that many at-least-once calls
-//	    of a step that may have been applied. An outage is no excuse, and an interrupted attempt counts.
+//	W14 One run makes at most as many at-least-once calls of a step that may have been applied as the smaller of
+//	    its handler's attempts and 8. A handler that is one such call makes as many as it declares, or 8. An
+//	    outage is no excuse, and an interrupted attempt counts.
 //	W15 A TryStep is called at most once, and its workflow continues after any outcome. The workflow function
 //	    gets that outcome only after a confirmed write has stored it. The step counts as applied, and its
 //	    outcome reaches no circuit breaker, tenant or Retry-After.

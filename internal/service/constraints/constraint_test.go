@@ -92,7 +92,7 @@ var violators = map[string][]func(*Settings){
 	"H10": {func(s *Settings) { s.Worker.MaxAttempts.Value = 9 }, func(s *Settings) { useMicrosoftEmulator(s); s.Events.MaxDelivery.Value = 11 }},
 	"H11": {func(s *Settings) { s.Worker.Keep.Value = 22 * day }},
 	"H12": {func(s *Settings) { s.Tasks.TTL.Value = 22 * day }, func(s *Settings) { s.Events.DeadLetter.Value = false }},
-	"H13": {func(s *Settings) { s.Handlers[0].KeyWindow.Value = 20 * time.Minute }},
+	"H13": {func(s *Settings) { s.Handlers[0].KeyWindow.Value, s.Handlers[0].DefaultAttempts = 20*time.Minute, true }},
 	"H14": {func(s *Settings) { s.Orchestrator.ReplayAge.Value = 22 * day }},
 	"H15": {func(s *Settings) { s.Orchestrator.UnknownReplayAge.Value = 20 * time.Minute }},
 	"H16": {func(s *Settings) { s.Store.KeepExecutions.Value = 40 * day }, func(s *Settings) { s.Worker.Keep.Value = 91 * day }},

@@ -66,7 +66,7 @@ func defaultHandlers() []Handler {
 		{
 			Type: "an idempotent task", Keyed: true,
 			Call: Is("an idempotent task's request.timeout", 20*time.Second), Calls: Constant("an idempotent task's steps", 1),
-			KeyWindow: Is("an idempotent task's idempotency.window", day), Attempts: Is("an idempotent task's retry.attempts", 8),
+			KeyWindow: Is("an idempotent task's idempotency.window", day), Attempts: Is("an idempotent task's retry.attempts", 50),
 			BackoffMax: Is("an idempotent task's retry.backoff", 5*time.Minute), Result: Constant("an idempotent call's result", 64<<10),
 		},
 		{

@@ -54,10 +54,10 @@ func hostingConstraints() []Constraint {
 				}
 			}
 		}},
-		{"H26", "All tries fit in the key window, or in the longest automatic retry period.", func(c *check, t terms) {
+		{"H26", "All tries that a handler declares fit in the key window, or in the longest automatic retry period.", func(c *check, t terms) {
 			c.advise()
 			for _, h := range t.handlers {
-				if h.idempotent {
+				if h.idempotent && !h.defaultTries {
 					c.atMost(h.call.plus(h.backoff).times(h.tries), longer(h.window, h.retryPeriod.adjustedBy(t.attempts)), "the key window can expire before the last attempt")
 				}
 			}

@@ -140,7 +140,7 @@ var oracle = map[string]func(Settings) bool{
 	},
 	"H26": func(s Settings) bool {
 		return everyHandler(s, func(h Handler) bool {
-			return !h.Keyed || time.Duration(h.Attempts.Value)*(h.Call.Value+h.BackoffMax.Value) <= max(h.KeyWindow.Value, retryPeriodOf(s, h))
+			return !h.Keyed || h.DefaultAttempts || time.Duration(h.Attempts.Value)*(h.Call.Value+h.BackoffMax.Value) <= max(h.KeyWindow.Value, retryPeriodOf(s, h))
 		})
 	},
 	"H27": func(s Settings) bool {

@@ -85,7 +85,8 @@ type Worker struct {
 
 // Handler holds a handler's declared limits.
 type Handler struct {
-	AtLeastOnce bool // a step is repeated without a key, so Keyed does not imply a KeyWindow
+	AtLeastOnce     bool // a step is repeated without a key, so Keyed does not imply a KeyWindow
+	DefaultAttempts bool // the handler does not set Attempts, so a short key window is meant to end its tries
 
 	Type       string
 	Keyed      bool

@@ -81,6 +81,7 @@ func termsOf(s Settings) terms {
 // handler holds one handler's settings as expressions.
 type handler struct {
 	idempotent, atLeastOnce      bool
+	defaultTries                 bool
 	call, window, tries, backoff expr
 	result                       expr
 	attempt                      expr // one attempt, from acquiring the claim to storing the result; T_h in formulas
@@ -104,7 +105,7 @@ func handlersOf(t terms) []handler {
 			tries:      setting("a", "maximum tries of one task", "the handlers", d.Attempts),
 			backoff:    setting("B", "longest wait between two calls", "the handlers", d.BackoffMax),
 		}
-		h.atLeastOnce = d.AtLeastOnce
+		h.atLeastOnce, h.defaultTries = d.AtLeastOnce, d.DefaultAttempts
 		calls := setting("k", "calls of one attempt, one for each step", "the handlers", d.Calls)
 		h.result = sizeSetting("V", "stored result size", "the handlers", d.Result).times(calls)
 		h.attempt = t.store.plus(h.call.plus(t.store).times(calls)).

@@ -292,7 +292,7 @@ func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := s.handlers["t"]
-	if h.Timeout() != 20*time.Second || h.Retry != (handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}) || strings.Contains(log, "WARN") {
+	if h.Timeout() != 20*time.Second || h.Retry != (handler.RetryPolicy{Attempts: 50, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}) || strings.Contains(log, "WARN") {
 		t.Errorf("handler = %+v, log:\n%s", h, log)
 	}
 }

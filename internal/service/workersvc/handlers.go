@@ -15,7 +15,6 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/call/yamlhandler"
 	"oneeffect/internal/core/cron"
-	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/queue/jq"
 	"oneeffect/internal/service/process"
@@ -63,18 +62,6 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 		deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "handlers file has a likely error", slog.String("warning", warning))
 	}
 	return loaded, err
-}
-
-// warnOfDefaultAttempts warns of each exclusive Go handler that may make an idempotent call, and sets no attempts.
-// loadYAML has logged that of a YAML handler.
-func (s *Service) warnOfDefaultAttempts() {
-	for _, h := range s.cfg.Handlers {
-		unknownSteps := h.Workflow != nil
-		if h.Exclusive != nil && !h.Retry.Declared && (unknownSteps || h.KeyWindow() > 0) {
-			s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "exclusive handler has the default attempts",
-				slog.String("type", h.Type), slog.String("warning", exclusive.AttemptsWarning("WithAttempts", unknownSteps || h.AtLeastOnce())))
-		}
-	}
 }
 
 // logSchedules logs the next times of each schedule that the worker runs.

@@ -85,7 +85,6 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, err
 	}
 	s.warnOfFallback()
-	s.warnOfDefaultAttempts()
 	s.logSchedules(handlers)
 	if cfg.OnHandlers != nil {
 		cfg.OnHandlers(slices.Sorted(maps.Keys(handlers)))

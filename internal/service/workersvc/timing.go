@@ -94,7 +94,7 @@ func declarations(handlers map[string]*handler.Handler) (all []constraints.Handl
 		h := handlers[taskType]
 		repeatsWithoutKey := slices.ContainsFunc(h.Steps, func(s handler.Step) bool { return s.AtLeastOnce || s.ReadOnly })
 		all = append(all, constraints.Handler{
-			Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: repeatsWithoutKey,
+			Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: repeatsWithoutKey, DefaultAttempts: !h.Retry.Declared,
 			Call:       constraints.Is(h.Type+" request.timeout", h.Timeout()),
 			Calls:      constraints.Constant(h.Type+" steps", max(len(h.Steps), 1)),
 			KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
