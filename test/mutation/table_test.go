@@ -208,6 +208,11 @@ var workerMutants = []mutant{
 		"core/worker.TestKeyWindow_SkipsLongerCall",
 	},
 	{
+		"S17", "the worker's own clock decides the lock duration", "azure/servicebus/lockduration.go",
+		`skew = r.ClockSkew()`, `skew = 0`,
+		"../test/library.TestKeyWindow_IgnoresTheWorkersClock",
+	},
+	{
 		"W2", "the fence is in the key", "core/worker/invoke.go",
 		`c.Key = current.Key(current.ID, step.Name)`, `c.Key = message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
 		"core/worker.TestSteps_TakeoverResumesAtPendingStep",

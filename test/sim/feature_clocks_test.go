@@ -14,11 +14,7 @@ func init() {
 		},
 	})
 	register(faultFeature("clock-jumps", 0.12, theme{others: []string{jumpsWorker, jumpsAtCall, jumpsAtCall}}, 2, 5))
-	servers := faultFeature("server-clock-jumps", 0.08, theme{others: []string{jumpsAhead, jumpsBack}}, 1, 2)
-	// The manual requires -lock if a worker's clock can differ from that of Service Bus. Without it, a worker whose first
-	// message is old takes the difference for a longer lock, and misjudges a key window by as much.
-	servers.worker = func(s *simulation, w *workerSetup) { w.config.LockDuration = s.pace.lock }
-	register(servers)
+	register(faultFeature("server-clock-jumps", 0.08, theme{others: []string{jumpsAhead, jumpsBack}}, 1, 2))
 }
 
 // serverClockError returns how far the emulators' clock may be from the true time, in either direction.

@@ -126,6 +126,7 @@ type Database struct {
 	callers   callerCache
 	forms     forms
 	clock     storeclock.Clock
+	dates     dateClock
 	meters    *meters
 	transfers chan struct{} // a semaphore; see transferValue
 	traces    bool          // tracing is enabled

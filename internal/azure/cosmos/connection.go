@@ -96,7 +96,7 @@ func (d *Database) dial(traced bool) (*connection, error) {
 	c.client, err = d.options.NewSDKClient(azcore.ClientOptions{
 		TracingProvider:  traces,
 		PerCallPolicies:  []policy.Policy{noDiagnostics{}, discovery{d}, direct{d, c}},
-		PerRetryPolicies: []policy.Policy{attempts{c, d.options.Throttled}},
+		PerRetryPolicies: []policy.Policy{attempts{c, &d.dates, d.options.Throttled}},
 	})
 	if err != nil {
 		return nil, err
@@ -189,6 +189,7 @@ func (d *Database) discover() bool {
 // after a 429. It runs inside all of the SDK's retry policies, so it sees their retries too.
 type attempts struct {
 	c         *connection
+	dates     *dateClock
 	throttled func() // called for each 429 response; may be nil
 }
 
@@ -231,7 +232,9 @@ func (p attempts) send(req *policy.Request, op *operation) (*http.Response, erro
 	if err := bufferBody(req.Raw(), op.body); err != nil {
 		return nil, err // the request was not sent
 	}
+	sent := time.Now()
 	response, err := req.Next()
+	p.dates.observe(response, sent)
 	if p.c.traced {
 		annotate(req.Raw().Context(), op, response)
 	}

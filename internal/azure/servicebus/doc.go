@@ -72,4 +72,6 @@
 //	     that share its Room then request no messages, let the running handlers finish, and release
 //	     every other message, unless it is about to expire or its link has closed. The message stays
 //	     locked while it waits, for at most 15 minutes, and the wait ends at shutdown.
+//	S17  A worker derives the time of Service Bus from a message's lock and the clock of Cosmos DB. An
+//	     error of its own clock shifts that time, and so a key window, by at most about two seconds.
 package servicebus

@@ -19,14 +19,16 @@ const (
 // LockedUntil minus EnqueuedTime uses only the broker's clock. It is exact for a new message, but too large for a
 // message that has waited in a backlog.
 //
-// LockedUntil minus the local time also works for a backlog, but includes clock skew. So it is used only if it is a
-// valid lock duration and clearly below the configured one.
+// LockedUntil minus the local time also works for a backlog. Its error becomes that of Delivery.BrokerNow, which measures
+// key windows, so the local time is corrected by Receiver.ClockSkew. Some skew may remain, so this estimate is used only
+// if it is a valid lock duration and clearly below the configured one.
 type lockEstimate struct {
 	mu         sync.Mutex
 	upperBound time.Duration // the smallest LockedUntil minus EnqueuedTime seen; zero if there is none
 	// local is the largest estimate by the local clock: LockedUntil minus the local time. The largest is the most
 	// accurate, because a delayed delivery can only make an estimate too small.
 	local    time.Duration
+	skew     time.Duration // the correction of the local clock when local was last discarded
 	reported time.Duration
 }
 
@@ -39,11 +41,15 @@ func (e *lockEstimate) reset() {
 }
 
 // observe updates the estimate from one message: bound is its LockedUntil minus EnqueuedTime, and local is its
-// LockedUntil minus the local time. It returns the estimated lock duration, and whether that has changed.
-func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock time.Duration, changed bool) {
-	bound, local = bound.Round(time.Second), local.Round(time.Second)
+// LockedUntil minus the local time, which is behind by skew. It returns the estimated lock duration, and whether that
+// has changed.
+func (e *lockEstimate) observe(configured, bound, local, skew time.Duration) (lock time.Duration, changed bool) {
+	bound, local = bound.Round(time.Second), (local - skew).Round(time.Second)
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if (skew - e.skew).Abs() > time.Second { // an earlier message may have arrived before the new skew was known
+		e.local, e.skew = 0, skew
+	}
 	if bound > 0 && (e.upperBound == 0 || bound < e.upperBound) {
 		e.upperBound = bound
 	}
@@ -64,7 +70,11 @@ func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock tim
 // observeLock updates and returns the estimate of the entity's lock duration. For a received message, bound is
 // LockedUntil minus EnqueuedTime, and local is LockedUntil minus the local time.
 func (r *receiveLoop) observeLock(ctx context.Context, bound, local time.Duration) time.Duration {
-	lock, changed := r.estimate.observe(r.LockDuration, bound, local)
+	var skew time.Duration
+	if r.ClockSkew != nil {
+		skew = r.ClockSkew()
+	}
+	lock, changed := r.estimate.observe(r.LockDuration, bound, local, skew)
 	if changed && lock != r.LockDuration {
 		r.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration detected", slog.Duration("lock", lock))
 	}

@@ -54,6 +54,8 @@ type Receiver struct {
 	Gate func(ctx context.Context) (open bool)
 	// Yield, if set, is called after each settlement. It reports whether other receivers should get the next messages.
 	Yield func() bool
+	// ClockSkew, if set, returns how far Azure's clocks are ahead of the local one (servicebus/S17). It must not block.
+	ClockSkew func() time.Duration
 
 	Slots         int           // maximum number of concurrent deliveries, and of sessions
 	LockDuration  time.Duration // the entity's lock duration; an overestimate is safe, because the receiver detects a shorter lock

@@ -258,6 +258,29 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) {
 	})
 }
 
+// A message from a backlog arrives before the receiver knows that its clock is behind. That must not spoil the time of
+// later messages (servicebus/S17).
+func TestLock_IsCorrectedByTheClockSkew(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		const skew = 90 * time.Second
+		w.send("orders", "before")
+		w.send("orders", "after")
+		time.Sleep(time.Hour)
+		w.Hub.Jump(skew)
+		var known atomic.Int64
+		r := w.receiver()
+		r.Queue, r.ClockSkew = "orders", func() time.Duration { return time.Duration(known.Load()) }
+		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+			if off := w.Hub.Now().Sub(d.BrokerNow()); d.MessageID == "after" && (d.Lock != time.Minute || off.Abs() > time.Second) {
+				t.Errorf("lock is %v, broker time is off by %v", d.Lock, off)
+			}
+			known.Store(int64(skew))
+			return delivery.Done()
+		})()
+		w.settled("after")
+	})
+}
+
 // The queue's lock duration is shorter than the receiver assumes. The receiver must detect that, and renew the lock in
 // time (servicebus/S2).
 func TestLock_FollowsShorterDuration(t *testing.T) {

@@ -96,7 +96,7 @@ func (d Delivery) Stopping() bool {
 }
 
 // BrokerNow estimates the broker's current time from LockedAt and the monotonic clock, so that
-// clock skew does not affect it.
+// clock skew does not affect it (servicebus/S17).
 func (d Delivery) BrokerNow() time.Time {
 	return d.LockedAt.Add(time.Since(d.Received))
 }

@@ -128,7 +128,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		Client: s.conns.ServiceBus, Queue: s.cfg.QueueName(), Slots: s.cfg.Slots,
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{}, Reasons: message.Reasons(),
-		Room: cmp.Or(s.cfg.Room, &concurrency.Room{}),
+		Room: cmp.Or(s.cfg.Room, &concurrency.Room{}), ClockSkew: s.conns.Cosmos.ClockSkew,
 	}
 	if s.cfg.PausePoll > 0 {
 		// When this worker's calls fail, Yield lets other workers receive the next messages. That works only if this
