@@ -64,7 +64,7 @@ func ExampleWorker_Cancel() {
 	// the parcel may have shipped
 }
 
-// Erase removes a failed order's data, including its dead letter. A duplicate still makes no call.
+// Erase removes a failed order's data. An order that may be half done needs a cancel first. A duplicate still makes no call.
 func ExampleWorker_Erase() {
 	printShop := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Println("printed a letter")
@@ -78,6 +78,8 @@ func ExampleWorker_Erase() {
 	fmt.Println("dead letters:", local.deadLetters())
 
 	order := oneeffect.Ref{Key: "A-17"}
+	fmt.Println("rejected:", errors.Is(local.worker.Erase(local.ctx, order), oneeffect.ErrEraseRejected))
+	panicOn(local.worker.Cancel(local.ctx, order)) // after you have checked with the print shop
 	fmt.Println("erase:", local.worker.Erase(local.ctx, order))
 	info, err := local.worker.Get(local.ctx, order)
 	panicOn(err)
@@ -88,6 +90,7 @@ func ExampleWorker_Erase() {
 	// Output:
 	// printed a letter
 	// dead letters: [OutcomeUnknown]
+	// rejected: true
 	// erase: <nil>
 	// CANCELLED with the effect unknown
 	// dead letters: []
