@@ -189,7 +189,7 @@ func TestQueueSignal_IsWithheldFromARepairedPayload(t *testing.T) {
 		a.worker("worker-1")
 		a.order()
 		a.signal("first", "1")
-		a.resubmit(a.source, a.inspectDead("orders")[0], deadletter.ReplayOptions{Body: []byte(`{"for":"a","street":"B"}`)})
+		a.resubmit(a.source, a.inspectDead("orders")[0], deadletter.ReplayOptions{Body: []byte(`{"for":"a","street":"B"}`), ForgetSignals: true})
 		time.Sleep(time.Minute)
 		a.want(claim.StatusInProgress, "1")
 		if w := api.ViewOfClaim(new(a.claim(a.id())), time.Time{}).Warnings; len(w) != 1 || !strings.Contains(w[0], "send it again") {
