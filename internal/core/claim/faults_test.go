@@ -69,15 +69,18 @@ func TestFaults_NeverGiveTwoHolders(t *testing.T) {
 	for seed := range *faultSeeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
+				var managers [4]*claim.Manager
+				for i := range managers {
+					managers[i] = w.manager(fmt.Sprintf("worker-%d", i))
+				}
 				w.arm(control.Rule{Do: "delay", Delay: control.Duration(12 * time.Second), Late: true, Probability: 0.15, Seed: seed})
 				w.arm(control.Rule{Do: "drop", Probability: 0.15, Seed: seed + 1000})
 				w.arm(control.Rule{Do: "answer", Status: 429, Probability: 0.05, Seed: seed + 2000})
 				w.arm(control.Rule{Do: "drop", When: "after", Probability: 0.15, Seed: seed + 3000})
 				r := &observer{t: t, hub: w.hub, fences: map[int64]string{}}
 				var all sync.WaitGroup
-				for i := range 4 {
+				for i, d := range managers {
 					name := fmt.Sprintf("worker-%d", i)
-					d := w.manager(name)
 					d.MaxStarts = 1000 // so that only a completion ends the task
 					random := rand.New(rand.NewPCG(seed, uint64(i)))
 					all.Go(func() { r.worker(t.Context(), d, name, random) })
