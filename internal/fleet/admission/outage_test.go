@@ -190,7 +190,7 @@ func TestPoisonTasks_DoNotBlockTheirType(t *testing.T) {
 			}
 			w.submit("flaky", "poison", poison)
 			w.worker(idempotent)
-			for i := range 12 {
+			for i := range 60 { // outlasts the default tries
 				time.Sleep(5 * time.Minute)
 				w.submit("flaky", fmt.Sprint("f", i), 1)
 				w.wantEffects(3*time.Second, i+1)
