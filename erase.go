@@ -31,7 +31,8 @@ var (
 //
 // Erase cancels a failed task, which can then no longer be replayed. It rejects one with [EffectPartial] or
 // [EffectUnknown], such as an order that is charged and not shipped: finish that task, or undo its steps and call
-// [Worker.Cancel] first. If the task is running or waiting, the error wraps [ErrTaskUnfinished]: cancel that first too.
+// [Worker.Cancel] first. A [TryStep] alone needs no cancel. If the task is running or waiting, the error wraps
+// [ErrTaskUnfinished]: cancel that first too.
 //
 // After any error but [ErrEraseRejected], some data may remain, so repeat the call. It continues where the last one
 // stopped, in any process. A warning in the log names the messages that Erase cannot reach.
@@ -52,10 +53,10 @@ func (w *Worker) Erase(ctx context.Context, task Ref) error {
 // patient=42. It needs at least one label; see [WithLabels]. It erases each task as [Worker.Erase] does, and peeks at
 // the queue once for all of them.
 //
-// It erases the tasks that have completed, are cancelled, or have failed with [EffectNone] or [EffectCompensated], and
-// returns their number. It returns the others in left, with the cause as the last of their [TaskInfo.Warnings]: running
-// tasks, failed ones that may be half done, and children that a parent still needs. Finish each, or undo and cancel it,
-// and call EraseAll again.
+// It erases the tasks that have completed, are cancelled, or have failed with [EffectNone], with [EffectCompensated] or
+// after only [TryStep]s, and returns their number. It returns the others in left, with the cause as the last of their
+// [TaskInfo.Warnings]: running tasks, failed ones that may be half done, and children that a parent still needs. Finish
+// each, or undo and cancel it, and call EraseAll again.
 //
 // After a crash, or any error but [ErrEraseRejected], repeat the same call. An erased task retains its labels until its
 // children and messages are gone, so the repeat finds it. With an error, erased and left are zero.

@@ -35,8 +35,8 @@ func Permanent(err error) error {
 }
 
 // RetryAfter reports that the call was not applied and should be retried after at least d, as after a 429. The call
-// does not count towards the limit of [WithAttempts]. An [AtMostOnce] task is not retried: it is dead-lettered as not
-// applied, and an operator can replay it.
+// does not count towards the limit of [WithAttempts]. An [AtMostOnce] call is retried only with [RetryIfNotApplied].
+// Otherwise it is dead-lettered as not applied, and an operator can replay it.
 //
 // As with [Permanent], the handler must have changed nothing. If one POST gets 201 and a second gets 429, return a
 // plain error. The worker checks the requests in the same way, and records the effect "unknown" if one may have been

@@ -27,7 +27,7 @@ import (
 // plain replay is therefore rejected. Start it again from its first step with "taskctl dead-letters replay KEY --queue
 // QUEUE --new-key --reason TEXT".
 //
-// A parent's compensation runs without its children's keys, so undo an exclusive child with another one.
+// Undo an exclusive child with another one. [Workflow.Compensate] would lack the child's key, so it never starts.
 //
 // key receives the payload of the task's message, and must not block. If it returns the empty string or panics, the
 // task fails as InvalidPayload. A task must not wait for another with its key, so the descendants of an exclusive

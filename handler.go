@@ -90,12 +90,13 @@ func newStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 	o.require(typed || o.lookup == nil, "WithLookup: the function must accept Task[%v] and return %v, like the handler", reflect.TypeFor[P](), reflect.TypeFor[R]())
 	o.require(fn != nil, "the handler function is nil")
 	o.require(idempotency.atMostOnce || idempotency.atLeastOnce || idempotency.readOnly || idempotency.window > 0, "pass AtMostOnce(), or Idempotent(window) with the time for which the downstream retains a key")
+	o.require(idempotency.atMostOnce || !o.retryIfNotApplied, "RetryIfNotApplied is for an AtMostOnce() call, and any other is retried anyway: remove the option")
 	d := &downstream{worker: r.worker, name: r.Type + " " + name, zone: r.options.task.zone, atMostOnce: idempotency.atMostOnce, health: o.health}
 	d.excusesDial = idempotency.window > 0 || idempotency.readOnly
 	step := handler.Step{
 		Name: name, Idempotent: !idempotency.atMostOnce, KeyWindow: idempotency.window, Timeout: o.timeout, Digest: o.digest, ReadOnly: idempotency.readOnly,
 		Call: d.wrap(d.atMostOnce, callMethod(d, fn)), Probe: d.probe, HasHealthCheck: o.health != nil, AtLeastOnce: idempotency.atLeastOnce,
-		Unmetered: o.unmetered,
+		Unmetered: o.unmetered, RetryIfNotApplied: idempotency.atMostOnce && (o.retryIfNotApplied || r.options.retryIfNotApplied),
 	}
 	if idempotency.window > 0 {
 		step.Route.Form = handler.Bare

@@ -29,7 +29,8 @@ func Idempotent(window time.Duration) Idempotency { return Idempotency{window: w
 
 // AtMostOnce declares that a repeated call could have a second effect, such as a second letter. The worker calls the
 // handler once, and dead-letters the task on any failure, including a crash. After a timeout, an operator checks the
-// downstream, and resolves the task if the letter exists. [WithLookup] lets the worker make that check.
+// downstream, and resolves the task if the letter exists. [WithLookup] lets the worker make that check, and
+// [RetryIfNotApplied] lets it wait after a 429.
 //
 // Do not retry in the handler, and turn off the retries of its SDK: each could mail another letter. [Worker.HTTPClient]
 // refuses to repeat a request whose outcome is unknown, but cannot recognise a retry with another URL or body.
@@ -61,7 +62,8 @@ type options struct {
 	lookup  any // a lookupFunc[P, R]; stored as any, because options has no type parameters
 	err     error
 
-	unmetered bool
+	unmetered         bool
+	retryIfNotApplied bool
 }
 
 // taskOptions apply to a whole task and not to one step.
@@ -189,6 +191,20 @@ func WithFleetRate(n int, period time.Duration) Option {
 // A task still waits for the limit whenever it starts or resumes. You can add or remove the option while tasks run.
 func Unmetered() Option {
 	return func(o *options) { o.unmetered = true }
+}
+
+// RetryIfNotApplied lets an [AtMostOnce] call wait after a failure that has applied nothing, as an [Idempotent] call
+// does. Suppose that the email API responds with 429 for a minute. Without the option, the emails that get a 429 are
+// dead-lettered. With it, each is retried until its [WithDeadline], and is sent once.
+//
+// The worker retries after an error of [ClassRetryAfter]: that of [RetryAfter], or of [CheckResponse] for a 425, a 429,
+// a 401 or a refused connection. A timeout, a 5xx, a plain error or a crash still dead-letters the task. Do not use the
+// option if the API can respond with 429 or 401 after it has sent the email, because the retry would send another.
+//
+// For [HandleSteps] and [HandleWorkflow], it applies to all AtMostOnce steps and compensations, but to no [TryStep].
+// You can add or remove the option while tasks run.
+func RetryIfNotApplied() Option {
+	return func(o *options) { o.retryIfNotApplied = true }
 }
 
 // WithVersion labels how a handler builds its request. Change it when a deployment changes the endpoint, the body or

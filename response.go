@@ -21,9 +21,12 @@ import (
 //     about its certificate: not applied. Retry.
 //   - 408, 5xx and other transport errors: outcome unknown.
 //   - 404 and 405 with an HTML page: outcome unknown, because a gateway may send one after a timeout.
-//   - Other 4xx: [Permanent]. A 409 is retried if an earlier call may still be running.
+//   - Other 4xx: [Permanent]. But a gateway's own repeat of a request may get a 409, so the worker
+//     first repeats an [Idempotent] call after its timeout. If your API's 409 is always a
+//     rejection, wrap the error in [Permanent].
 //
-// The worker retries no [AtMostOnce] call. The start of an error body is stored with the task, but is not logged.
+// The worker retries no [AtMostOnce] call without [RetryIfNotApplied]. The start of an error body is stored with the
+// task, but is not logged.
 func CheckResponse(resp *http.Response, err error) error {
 	if err != nil || resp.StatusCode/100 != 2 {
 		return fromResponse(resp, err, err)

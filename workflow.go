@@ -107,6 +107,9 @@ func stepError(name string, reply handler.Reply) error {
 // signal, make the refund an ordinary step, and return no error. Returning an error would refund too, but leaves a dead
 // letter for an operator.
 //
+// A compensation of children that had [WithExclusive] keys never starts, because it would lack those keys. The task
+// fails as WorkflowStopped with [EffectPartial], and names them. Undo such children with another [RunChildren].
+//
 // A compensation has no result, so the function of [WithLookup] returns struct{}.
 func (wf *Workflow[P]) Compensate(name string, idempotency Idempotency, fn func(context.Context, Task[P]) error, opts ...Option) {
 	var undo func(context.Context, Task[P]) (struct{}, error)

@@ -36,8 +36,8 @@ type ChildResult[R any] struct {
 //
 // RunChildren returns only when no child can still act, and the workflow holds no slot meanwhile. If the API rejects an
 // invoice, and its child has left no effect, that result has an Err. Any other failure dead-letters the child, and the
-// workflow waits until an operator replays, resolves or cancels it. [Workflow.Compensate] may always follow, and is
-// skipped if no child was applied.
+// workflow waits until an operator replays, resolves or cancels it. [Workflow.Compensate] may follow unless the
+// children are exclusive, and is skipped if no child was applied.
 //
 // Suppose that the API rejects two of 100 invoices, and the function returns that error. Fix the cause, and replay the
 // parent. The worker runs those two again as new tasks, their successors, and the other 98 keep their results. A

@@ -22,21 +22,26 @@ import (
 // EffectNone.
 //
 // The step counts as applied whatever it returns, so no repair or successor calls fn again. But a workflow that fails
-// and compensates all its other applied steps, and at least one, has [EffectCompensated].
+// and compensates all its other applied steps, and at least one, has [EffectCompensated]. So has a [Child] or a
+// [WithExclusive] task that fails after only TrySteps: it gives its parent an error or frees its key, and is final. Any
+// other such task has [EffectPartial], and can be replayed or erased.
 //
-// The name and opts are those of [RunStep], except that a TryStep has no lookup, health check or compensation.
+// The name and opts are those of [RunStep], except that a TryStep has no lookup, health check, retry or
+// compensation.
 func TryStep[P any](wf *Workflow[P], name string, fn func(context.Context, Task[P]) error, opts ...Option) Effect {
 	var call func(context.Context, Task[P]) (struct{}, error)
 	if fn != nil {
 		call = func(ctx context.Context, t Task[P]) (struct{}, error) { return struct{}{}, fn(ctx, t) }
 	}
 	own := options{}.with(opts) // without the defaults of HandleWorkflow
-	own.require(own.lookup == nil && own.health == nil, "TryStep accepts neither WithLookup nor WithHealthCheck: remove the option, or use RunStep with AtMostOnce()")
+	own.require(own.lookup == nil && own.health == nil && !own.retryIfNotApplied,
+		"TryStep accepts no WithLookup, WithHealthCheck or RetryIfNotApplied: remove the option, or use RunStep with AtMostOnce()")
 	if own.err != nil {
 		wf.stop(name, own.err)
 	}
 	step := workflowStep(wf, name, AtMostOnce(), call, opts)
-	step.Try, step.Probe, step.HasHealthCheck, step.Call = true, nil, false, asSent(step.Call)
+	step.Try, step.RetryIfNotApplied, step.Call = true, false, asSent(step.Call)
+	step.Probe, step.HasHealthCheck = nil, false
 	reply := wf.ask(handler.Request{Kind: handler.AskStep, Step: step})
 	return cmp.Or(Effect(reply.Effect), EffectUnknown)
 }

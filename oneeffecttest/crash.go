@@ -59,8 +59,8 @@ type Scenario struct {
 	// Effects returns how many effects the downstream has applied. Projections do not need
 	// it, because their stored states are compared.
 	Effects func() int
-	// WantEffects is the number that Effects must return. It defaults to the number in the run without faults. It does
-	// not apply to a run in which a fault fails a TryStep, so give that path a scenario whose downstream always fails the step.
+	// WantEffects is the number that Effects must return. It defaults to the number in the run without faults. If a
+	// fault fails a TryStep, there may be fewer, and more only if the workflow then runs other steps.
 	WantEffects int
 	// EffectsByEndpoint and WantEffectsByEndpoint count the effects of each endpoint separately, so that a
 	// duplicate at one endpoint cannot hide a missing effect at another. They may replace Effects and WantEffects.
@@ -128,7 +128,7 @@ func (s Scenario) check() error {
 // CrashTest replays it, and it must then end as it did without the fault. The sleeps of workflows are skipped.
 //
 // A [oneeffect.TryStep] that a fault makes fail may have no effect or one, and its workflow may then take another path.
-// That path must not send the step's request again, unless the step has returned [oneeffect.EffectNone].
+// No request, such as a refund, may then have more effects than without the fault, or than one if it is new.
 //
 // The first subtest that fails prints its full report, and each later one a line. Select one with -run for its report.
 //

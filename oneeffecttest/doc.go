@@ -66,8 +66,8 @@
 // Besides the checks that [CrashTest] lists, a run fails if two steps send one key, or if a
 // middleware, a projection or a goroutine that outlives its handler has an effect. An idempotent
 // step may repeat a request under its key. A workflow must end as it did without a fault, with two
-// exceptions. An injected 409 counts as a rejection. After an unknown outcome, the workflow must be
-// dead-lettered without a further compensation.
+// exceptions. A step may take an injected 409 for a rejection. After an unknown outcome, the workflow
+// must be dead-lettered without a further compensation.
 //
 // In the run without faults, a projection's function runs twice for each event and must return the
 // same state. KeyFunc, EventKey and PartitionKey must return the same keys a virtual month later.
@@ -90,6 +90,8 @@
 //     catch a key that contains both, or a host name that looks generated.
 //   - An effect of a health check, if its request differs from the step's in its URL or fields, or
 //     the step belongs to a workflow.
+//   - On the path that only a failed TryStep takes: two steps that have one effect twice, with different
+//     requests or without the worker's HTTP client.
 //   - A value that the steps of HandleSteps share through a variable, if an at-most-once step reads it.
 //
 // # Workflows

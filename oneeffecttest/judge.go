@@ -160,15 +160,15 @@ func (o *observation) rejectedByDownstream(c claim.Claim) bool {
 }
 
 // mayFailUnapplied reports whether the injected fault may make a correct handler fail the task of c as "not applied".
-// Any step may treat an injected 409 as a rejection. An at-most-once step cannot retry, so it may also fail after a
-// 429, or after a fault in a request that only reads.
+// Any step may treat an injected 409 as a rejection. An at-most-once step may also fail after a fault in a request that
+// only reads, or after a 429 unless it declares RetryIfNotApplied.
 func (o *observation) mayFailUnapplied(c claim.Claim) bool {
 	if o.fault.rule.Status == http.StatusConflict {
 		return true
 	}
 	for _, e := range slices.Backward(o.endings) {
 		if e.input.Task == c.ID {
-			return !e.step.Idempotent && (o.fault.read || o.fault.rule.Status == http.StatusTooManyRequests)
+			return !e.step.Idempotent && (o.fault.read || o.fault.rule.Status == http.StatusTooManyRequests && !e.step.RetryIfNotApplied)
 		}
 	}
 	return false

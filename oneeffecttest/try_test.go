@@ -102,6 +102,34 @@ func TestTryStep_CrashTestCatchesMistakes(t *testing.T) {
 			return errors.Join(withoutResult(postTo("backup"))(ctx, t), errors.New("the first vendor failed"))
 		}, goesOn), "call/lost_response", "remind & several effects"},
 		"hides its error": {reminds(func(ctx context.Context, t task) error { _ = sendText(ctx, t); return nil }, goesOn), "call/lost_request", "effects"},
+		"refunds twice": {scenarioOf(register(func(wf *flow) (string, error) {
+			charge(wf)
+			wf.Compensate("undo", idempotent, withoutResult(postTo("refunds")))
+			if oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied {
+				return "", nil
+			}
+			_, _ = oneeffect.RunStep(wf, "refund", idempotent, postTo("refunds"))
+			return "", errors.New("the patient cannot be reached")
+		}), nil), "call/429_before", "refunds & 2 effects"},
+		"skips the refund": {scenarioOf(register(func(wf *flow) (string, error) {
+			sent := oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied
+			if _, _ = oneeffect.RunStep(wf, "book", idempotent, postTo("bookings")); sent {
+				wf.Compensate("undo", idempotent, withoutResult(postTo("refunds")))
+			}
+			return "", errors.New("called off")
+		}), func(s *Scenario, _ *FakeAPI) { s.WantFailure = Compensated }), "call/429_before", "applied & compensated"},
+		"refunds twice without HTTP": {crashTest{scenario: func(*testing.T) Scenario {
+			var refunds atomic.Int32
+			return Scenario{Type: "t", Payload: "a", Effects: func() int { return int(refunds.Load()) }, Register: register(func(wf *flow) (string, error) {
+				sent := oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied
+				return oneeffect.RunStep(wf, "refund", oneeffect.AtMostOnce(), func(context.Context, task) (string, error) {
+					if refunds.Add(1); !sent {
+						refunds.Add(1)
+					}
+					return "", nil
+				})
+			})}
+		}}, "call/429_before", "2 effects"},
 		"panics on the other path": {reminds(sendText, func(_ *flow, effect oneeffect.Effect) error {
 			if effect != oneeffect.EffectApplied {
 				panic("untested")

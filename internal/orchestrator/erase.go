@@ -58,7 +58,7 @@ func (x erasing) stop(ctx context.Context, id string, match Precondition) (execu
 	by := execution.Operator{Name: x.record.By, Reason: x.record.Reason}
 	rule := func(e execution.Execution, by execution.Operator, now time.Time) (execution.Change, execution.Decision, error) {
 		halfDone, c, err := x.halfDone(ctx, e)
-		if halfDone && err == nil {
+		if halfDone = halfDone && !c.FailedAfterTries(); halfDone && err == nil {
 			var cancelled bool
 			cancelled, err = x.barredByCancel(ctx, e, c)
 			halfDone = !cancelled

@@ -7,10 +7,13 @@ import (
 	"oneeffect"
 )
 
-// childHalfDone leaves the order waiting for an exclusive child that has applied one of its two steps.
-var childHalfDone = then(func(o *operator) {
+// exclusiveChildren gives the children of the next deployment one exclusive key.
+func exclusiveChildren(o *operator) {
 	o.childOptions = []oneeffect.Option{oneeffect.WithExclusive(func(order) string { return "account" })}
-}, deploy("*items", "reserve charge"), step("charge", rejects), placed)
+}
+
+// childHalfDone leaves the order waiting for an exclusive child that has applied one of its two steps.
+var childHalfDone = then(exclusiveChildren, deploy("*items", "reserve charge"), step("charge", rejects), placed)
 
 func TestBlocked_CancelOfAParentNamesItsHalfChangedChildren(t *testing.T) {
 	const facts = `exclusive keys & half changed & "only"`

@@ -53,3 +53,26 @@ func TestEraseByLabel_AdvisesOnWhatItLeaves(t *testing.T) {
 		})
 	}
 }
+
+// A task that is rejected after only a TryStep is erased without a cancel or a confirmation (worker/W22).
+func TestErase_NeedsNoCancelAfterOnlyATryStep(t *testing.T) {
+	for _, from := range onBoth {
+		for program, erases := range map[string]bool{"^text ship": true, "^text charge ship": false} {
+			t.Run(from.name+"/"+program, func(t *testing.T) {
+				t.Parallel()
+				inWorld(t, from, func(w *world) {
+					o := &operator{world: w}
+					for _, part := range (story{deploy(program), step("ship", rejects), placed, pass(moment)}) {
+						part.play(o)
+					}
+					if page := o.request(w.pageOf(orderKey), nil); strings.Contains(page, `class="act erase"`) != erases {
+						o.t.Errorf("the console must offer an erase: %t\n%s", erases, page)
+					}
+					if ok, out := o.run("taskctl erase " + orderKey + " --reason privacy" + from.flags); ok != erases {
+						o.t.Errorf("the erase must succeed: %t\n%s", erases, out)
+					}
+				})
+			})
+		}
+	}
+}

@@ -20,6 +20,7 @@ var taskTypes = []string{"order", "item", "part"}
 //	a    an idempotent step
 //	!a   a step that runs at most once
 //	=a   a read-only step
+//	^a   a TryStep
 //	-a   a compensation of the step before it
 //	?a   step a, only if Patched("a") returns true
 //	|a   step a, only if the step before it was rejected; the function then returns that rejection
@@ -32,7 +33,7 @@ var taskTypes = []string{"order", "item", "part"}
 func register(w *oneeffect.Worker, level int, program string, options []oneeffect.Option) {
 	words, taskType := strings.Fields(program), taskTypes[level]
 	switch {
-	case strings.ContainsAny(program, "=-?|@~*."):
+	case strings.ContainsAny(program, "=^-?|@~*."):
 		oneeffect.HandleWorkflow(w, taskType, func(wf *oneeffect.Workflow[order]) (result, error) { return interpret(wf, words) }, options...)
 	case len(words) == 1:
 		oneeffect.Handle(w, taskType, idempotency(program), call(program, ""), options...)
@@ -61,6 +62,11 @@ func interpret(wf *oneeffect.Workflow[order], words []string) (last result, err 
 				_, err := undo(ctx, t)
 				return err
 			})
+		case word[0] == '^':
+			oneeffect.TryStep(wf, name, func(ctx context.Context, t task) error {
+				_, err := call(word, "")(ctx, t)
+				return err
+			})
 		case word[0] == '@':
 			_, err = oneeffect.WaitForSignal[result](wf, name, 24*time.Hour)
 		case word[0] == '~':
@@ -76,7 +82,7 @@ func interpret(wf *oneeffect.Workflow[order], words []string) (last result, err 
 	return last, err
 }
 
-func nameOf(word string) string { return strings.TrimLeft(word, "!=-?|@~*") }
+func nameOf(word string) string { return strings.TrimLeft(word, "!=^-?|@~*") }
 
 func idempotency(word string) oneeffect.Idempotency {
 	if strings.Contains(word, "!") {

@@ -145,6 +145,9 @@ var rows = []row{
 	{"compensation missing", onQueue, story{
 		deploy("charge -refund reserve ."), placed, follow(UndoneByHand, Cancel, byHand("release")),
 	}, cancelled, "charge reserve refund release"},
+	{"compensation of an exclusive child", onQueue, story{
+		exclusiveChildren, deploy("*items -refund .", "pack"), placed, follow(UndoneByHand, Cancel, byHand("unpack")),
+	}, cancelled, "pack unpack"},
 	{"compensation of a resolved step", onBoth, story{
 		deploy("!charge -refund ."), step("charge", losesResponse), placed, follow(InDoubt, Check), follow(EffectFound, Resolve), follow(UndoChecked, Discard),
 	}, failed, "charge refund"},

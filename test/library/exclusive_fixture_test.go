@@ -18,7 +18,8 @@ import (
 )
 
 // A script is the payload of a task in a branch: an account, and then what the task does. Each action is "read", "signal",
-// "sleep:DURATION", "undo:ORDER", "child:TYPE", "continue:ACTION", "keyed:ORDER", "look:ORDER" (read-only), or an order of brood.act for a call without a key.
+// "sleep:DURATION", "undo:ORDER", "child:TYPE", "continue:ACTION", "keyed:ORDER", "try:ORDER", "look:ORDER" (read-only), or an order
+// of brood.act for a call without a key.
 type script string
 
 func (s script) account() string {
@@ -69,6 +70,12 @@ func (b *branch) play(wf *oneeffect.Workflow[script]) (_ string, err error) {
 			return "", wf.Continue(script("other " + argument))
 		case "undo":
 			wf.Compensate(name, idempotency, func(context.Context, oneeffect.Task[script]) error {
+				_, err := b.act(argument)
+				return err
+			})
+			continue
+		case "try":
+			oneeffect.TryStep(wf, name, func(context.Context, oneeffect.Task[script]) error {
 				_, err := b.act(argument)
 				return err
 			})

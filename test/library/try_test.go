@@ -386,16 +386,73 @@ func TestTryStep_ChildGetsNoSuccessor(t *testing.T) {
 	})
 }
 
+// An exclusive task that is rejected after only TrySteps frees its key, and is final (worker/W22).
+func TestTryStep_ExclusiveTaskFreesItsKey(t *testing.T) {
+	const undone, halfDone = "DownstreamRejected/compensated", "DownstreamRejected/partial"
+	for s, want := range map[script][3]string{
+		"a try:sent refuse":          {"sent refuse next", undone, done},
+		"a try:lose refuse":          {"lose refuse next", undone, done},
+		"a try:sent debit refuse":    {"sent debit refuse", halfDone, waits},
+		"a try:sent continue:refuse": {"sent refuse", halfDone, waits},
+	} {
+		t.Run(string(s), func(t *testing.T) {
+			inBranch(t, func(b *branch) {
+				b.open(perAccount)
+				b.submit("1", s)
+				b.pass(time.Minute)
+				b.submit("2", "a next")
+				if b.want(want[0], want[1], want[2]); want[1] == undone {
+					b.resubmit(strconv.Quote(string(s)))
+					b.pass(time.Minute)
+					b.want(want[0], undone, done)
+				}
+			})
+		})
+	}
+}
+
+// A child that is rejected after only TrySteps gives its parent an error (worker/W22).
+func TestTryStep_RejectedChildGivesItsParentAnError(t *testing.T) {
+	inHousehold(t, func(h *household) {
+		h.deployHandlers(func(w *oneeffect.Worker) {
+			oneeffect.HandleWorkflow(w, "t", gathers(childList("visit:a")))
+			oneeffect.HandleWorkflow(w, "visit", func(wf *parentFlow) (string, error) {
+				oneeffect.TryStep(wf, "text", h.tries("sent"))
+				return oneeffect.RunStep(wf, "book", idempotent, h.mailer("refuse"))
+			})
+		})
+		h.produce("7", "1")
+		h.expect(time.Minute, "key refuse sent", "[(compensated)]", "")
+	})
+}
+
+// Any other task that is rejected after only TrySteps can be replayed, and needs no cancel before an erase (worker/W22).
+func TestTryStep_OtherTaskIsReplayedOrErased(t *testing.T) {
+	inBranch(t, func(b *branch) {
+		b.open()
+		b.submit("1", "a try:sent refuse")
+		b.resubmit(`"a try:sent refuse"`)
+		b.pass(time.Minute)
+		b.submit("2", "a try:sent debit refuse")
+		b.want("sent refuse refuse sent debit refuse", "DownstreamRejected/partial", "DownstreamRejected/partial")
+		b.Must(b.worker.Erase(b.Context(), b.ref("1")))
+		if err := b.worker.Erase(b.Context(), b.ref("2")); !errors.Is(err, oneeffect.ErrEraseRejected) {
+			b.t.Errorf("the erase of a task with another step: %v", err)
+		}
+	})
+}
+
 func TestTryStep_RejectsBadArguments(t *testing.T) {
 	with := func(opts ...oneeffect.Option) func(*household, *parentFlow) {
 		return func(h *household, wf *parentFlow) { oneeffect.TryStep(wf, "text", h.tries("sent"), opts...) }
 	}
 	for facts, step := range map[string]func(*household, *parentFlow){
-		"text & WithLookup":      with(oneeffect.WithLookup(func(context.Context, anyTask) (struct{}, bool, error) { return struct{}{}, true, nil })),
-		"text & WithHealthCheck": with(oneeffect.WithHealthCheck(func(context.Context) error { return nil })),
-		"text & HandleWorkflow":  with(oneeffect.WithAttempts(3)),
-		"text & WithTimeout":     with(oneeffect.WithTimeout(0)),
-		"text & nil":             func(_ *household, wf *parentFlow) { oneeffect.TryStep(wf, "text", nil) },
+		"text & WithLookup":        with(oneeffect.WithLookup(func(context.Context, anyTask) (struct{}, bool, error) { return struct{}{}, true, nil })),
+		"text & WithHealthCheck":   with(oneeffect.WithHealthCheck(func(context.Context) error { return nil })),
+		"text & RetryIfNotApplied": with(oneeffect.RetryIfNotApplied()),
+		"text & HandleWorkflow":    with(oneeffect.WithAttempts(3)),
+		"text & WithTimeout":       with(oneeffect.WithTimeout(0)),
+		"text & nil":               func(_ *household, wf *parentFlow) { oneeffect.TryStep(wf, "text", nil) },
 		"undo & text & TryStep": func(h *household, wf *parentFlow) {
 			oneeffect.TryStep(wf, "text", func(context.Context, anyTask) error { return nil })
 			wf.Compensate("undo", idempotent, h.tries("undo"))

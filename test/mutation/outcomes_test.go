@@ -28,6 +28,31 @@ var outcomeMutants = []mutant{
 		"core/worker.TestAtLeastOnce_UnprovenResponseIsNotRepeated",
 	},
 	{
+		"W19", "a first 409 is a rejection", "core/journal/decide.go",
+		`case observed.firstConflict:`, `case false:`,
+		"core/worker.TestConflict_IsAskedAgainAfterTheTimeout",
+	},
+	{
+		"W19", "a second 409 removes the doubt of a crash", "core/claim/conflict.go",
+		` && c.ConflictFence == c.Fence-1`, ``,
+		"core/worker.TestConflict_SecondRemovesOnlyTheDoubtOfTheFirst",
+	},
+	{
+		"W20", "an unknown outcome is retried as not applied", "core/handler/handler.go",
+		`s.RetryIfNotApplied && o.Kind == NotApplied &&`, `s.RetryIfNotApplied &&`,
+		"../test/library.TestRetryIfNotApplied_DoubtIsFinal",
+	},
+	{
+		"W21", "a compensation undoes exclusive children", "core/worker/children_undo.go",
+		`step.Children.Count == 0 || current.UndoBegun(index)`, `true`,
+		"../test/library.TestCompensate_NeverUndoesExclusiveChildren",
+	},
+	{
+		"W21", "a compensation that has begun is stopped", "core/worker/children_undo.go",
+		` || current.UndoBegun(index)`, ``,
+		"../test/library.TestCompensate_BegunCompensationFinishes",
+	},
+	{
 		"C11", "a changed handler continues the task", "core/claim/acquire.go",
 		`if !changed {`, `if !changed || true {`,
 		"core/worker.TestDeploy_IncompatibleHandlerMakesNoCall",

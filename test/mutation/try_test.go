@@ -24,7 +24,22 @@ var tryMutants = []mutant{
 	},
 	{
 		"W15", "a TryStep does not count as applied", "core/journal/workflow.go",
-		`if effect == EffectNone {`, `if false {`,
+		`if effect == EffectNone && j.Workflow.Undoing == "" {`, `if false {`,
 		"../test/library.TestTryStep_EffectOfAFailedWorkflow",
+	},
+	{
+		"W22", "a TryStep alone blocks an exclusive key", "core/worker/workflow_end.go",
+		`current.Exclusion.Key != "" || current.Parent != nil`, `current.Parent != nil`,
+		"../test/library.TestTryStep_ExclusiveTaskFreesItsKey",
+	},
+	{
+		"W22", "a TryStep alone keeps a parent waiting", "core/worker/workflow_end.go",
+		`current.Exclusion.Key != "" || current.Parent != nil`, `current.Exclusion.Key != ""`,
+		"../test/library.TestTryStep_RejectedChildGivesItsParentAnError",
+	},
+	{
+		"W22", "a TryStep lets any half-done task be erased", "core/journal/try.go",
+		`e.Applied() && !e.IsTry() ||`, ``,
+		"../test/library.TestTryStep_OtherTaskIsReplayedOrErased",
 	},
 }

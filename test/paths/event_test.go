@@ -1,9 +1,12 @@
 package paths
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"time"
+
+	"oneeffect"
 )
 
 // eventScenarios check how a task ends, and which effect it reports, after each kind of failure during a call.
@@ -55,6 +58,24 @@ var eventScenarios = []scenario{
 		name: "idempotent rejection", handler: steps(charge), play: replies("charge", status(400), ok),
 		want: outcome{failed, "DownstreamRejected", none, safe, ""},
 	},
+	{name: "409 of a gateway's repeat", handler: steps(charge), play: retried(applyThen(409)), want: done("charge")},
+	{
+		name: "409 twice", handler: steps(charge), want: outcome{failed, "DownstreamRejected", none, safe, ""},
+		play: func(s *system) {
+			replies("charge", status(409))(s)
+			s.await("a")
+			s.wantOneKey("charge", 2)
+		},
+	},
+	{
+		name: "409 that the handler declares a rejection", want: outcome{failed, "DownstreamRejected", none, safe, ""},
+		handler: steps(step{name: "charge", idempotent: true, response: "rejected: '.status == 409'", send: alwaysPermanent}),
+		play:    replies("charge", status(409), ok),
+	},
+	{
+		name: "409 in a compensated list", handler: steps(step{name: "ship", undo: &step{name: "recall", idempotent: true}}, charge),
+		play: retried(applyThen(409)), want: done("ship charge"),
+	},
 	{
 		name: "409 after an unknown outcome", handler: steps(charge), want: done("charge"),
 		play: replies("charge", hang, status(409), status(409), ok),
@@ -105,6 +126,27 @@ var eventScenarios = []scenario{
 		want: rejectedOnce,
 	},
 	{name: "non-idempotent 429", handler: steps(ship), play: replies("ship", status(429), ok), want: rejectedOnce},
+	{name: "RetryIfNotApplied 429 and 401", handler: steps(patientShip), play: replies("ship", status(429), status(401), ok), want: done("ship")},
+	{name: "RetryIfNotApplied 429 and 503", handler: steps(patientShip), play: replies("ship", status(429), applyThen(503), ok), want: lostShipment},
+	{name: "RetryIfNotApplied rejection", handler: steps(patientShip), play: replies("ship", status(400), ok), want: rejectedOnce},
+	{name: "RetryIfNotApplied in a list", handler: steps(charge, patientShip), play: replies("ship", status(429), ok), want: done("charge ship")},
+	{
+		name: "RetryIfNotApplied refused connection", handler: steps(patientShip), want: done("ship"),
+		play: func(s *system) {
+			s.api.refuseConnections(true)
+			s.submit("a")
+			time.Sleep(time.Minute)
+			s.api.refuseConnections(false)
+		},
+	},
+	{
+		name: "RetryIfNotApplied compensation", handler: steps(step{name: "charge", idempotent: true, undo: &step{name: "refund", waits: true}}, ship),
+		play: func(s *system) {
+			s.api.script("refund", status(429), ok)
+			replies("ship", status(400))(s)
+		},
+		want: outcome{failed, "DownstreamRejected", "compensated", inert, "charge refund"},
+	},
 	{name: "non-idempotent rejection", handler: steps(ship), play: replies("ship", status(400), ok), want: rejectedOnce},
 
 	{
@@ -189,4 +231,15 @@ func (s *system) deadline() time.Duration {
 		return notAfter
 	}
 	return day
+}
+
+var patientShip = step{name: "ship", waits: true}
+
+// alwaysPermanent is the step of an API whose every error is a rejection.
+func alwaysPermanent(ctx context.Context, t task, url string) (resource, error) {
+	r, err := oneeffect.PostJSON[resource](ctx, t, url, t.Payload)
+	if err != nil {
+		err = oneeffect.Permanent(err)
+	}
+	return r, err
 }

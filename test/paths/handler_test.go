@@ -30,6 +30,7 @@ type step struct {
 	after      string // the name of an earlier step; this step's request includes the id that it returned
 
 	lookup, health bool
+	waits          bool   // RetryIfNotApplied
 	polls, oauth2  bool   // YAML only
 	when           string // YAML only: the jq condition under which the step runs
 	response       string // YAML only: the contents of the step's "response:" mapping; a Go step uses send
@@ -108,7 +109,7 @@ func (s step) yaml() []string {
 	lines.add(s.after != "", "  json: '{order: .payload.order, after: .steps.%s.value.id}'", s.after)
 	lines.add(s.request != "", "  %s", s.request)
 	lines.add(s.idempotent, "idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", keyWindow)
-	lines.add(!s.idempotent && !s.readOnly, "idempotency: { honoured: false }")
+	lines.add(!s.idempotent && !s.readOnly, "idempotency: { honoured: false, retryIfNotApplied: %t }", s.waits)
 	lines.add(s.readOnly, "readOnly: true")
 	lines.add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
 	lines.add(s.health, "health: %s/health", base)
@@ -185,15 +186,18 @@ func (h handler) asWorkflow(w *oneeffect.Worker) func(*flow) (resource, error) {
 	}
 }
 
-// undoOptions returns the options for a compensation: its lookup, if it has one. That lookup returns no value.
-func (s step) undoOptions() []oneeffect.Option {
-	if !s.lookup {
-		return nil
+// undoOptions returns the options for a compensation: RetryIfNotApplied, and a lookup that returns no value.
+func (s step) undoOptions() (opts []oneeffect.Option) {
+	if s.waits {
+		opts = append(opts, oneeffect.RetryIfNotApplied())
 	}
-	return []oneeffect.Option{oneeffect.WithLookup(func(ctx context.Context, t task) (struct{}, bool, error) {
+	if !s.lookup {
+		return opts
+	}
+	return append(opts, oneeffect.WithLookup(func(ctx context.Context, t task) (struct{}, bool, error) {
 		_, found, err := get(ctx, t.HTTPClient, apiURL+"/"+s.name+"/lookup?order="+t.Payload.Order)
 		return struct{}{}, found, err
-	})}
+	}))
 }
 
 func (s step) idempotency() oneeffect.Idempotency {
@@ -229,6 +233,9 @@ func (s step) options(w *oneeffect.Worker) (opts []oneeffect.Option) {
 	base := apiURL + "/" + s.name
 	if s.timeout > 0 {
 		opts = append(opts, oneeffect.WithTimeout(s.timeout))
+	}
+	if s.waits {
+		opts = append(opts, oneeffect.RetryIfNotApplied())
 	}
 	if s.version != "" {
 		opts = append(opts, oneeffect.WithVersion(s.version))

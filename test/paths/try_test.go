@@ -22,6 +22,14 @@ var tryScenarios = []scenario{
 	{name: "lost response", needs: needs(workflows), handler: remindThenShip(), play: replies("remind", loseResponse), want: done("remind ship")},
 	{name: "outage", needs: needs(workflows), handler: remindThenShip(), play: replies("remind", status(503)), want: done("ship")},
 	{
+		name: "erase after a rejection", needs: needs(workflows), handler: remindThenShip(), want: outcome{cancelled, "", partial, "", "remind"},
+		play: func(s *system) {
+			replies("ship", status(400))(s)
+			s.await("a")
+			s.must(s.erase("a"))
+		},
+	},
+	{
 		name: "crash", needs: needs(workflows), handler: remindThenShip(), want: done("remind ship"),
 		play: func(s *system) {
 			s.crashDuring("remind")

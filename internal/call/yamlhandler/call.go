@@ -83,7 +83,7 @@ func (h *caller) step() handler.Step {
 	d := &h.declared
 	s := handler.Step{
 		Name: d.Step, Idempotent: d.repeatable(), AtLeastOnce: d.AtLeastOnce, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Digest: d.digest,
-		ReadOnly:       d.ReadOnly,
+		ReadOnly: d.ReadOnly, RetryIfNotApplied: d.RetryIfNotApplied,
 		HonoursContext: true, // requests stop when their context is cancelled
 		Call:           h.wrap(h.call), Probe: h.probe,
 		Route: h.route, Unread: !h.valueRead,
@@ -168,9 +168,9 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, raw, request.url, in)
 	}
-	// A non-idempotent call that was sent is not retried. In a workflow, leave that decision to package journal, which
-	// must first see whether the downstream rejected the call or only asked the worker to wait.
-	if !d.repeatable() && o.Cause != handler.NotSent && !h.inWorkflow {
+	// A non-idempotent call that was sent is not retried. In a workflow or with retryIfNotApplied, leave that decision
+	// to package journal, which must first see whether the downstream rejected the call or only asked the worker to wait.
+	if !d.retried() && o.Cause != handler.NotSent && !h.inWorkflow {
 		if o.Retry = handler.Final; o.Cause == handler.Conflict {
 			o.Cause = 0
 		}

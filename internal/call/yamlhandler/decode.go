@@ -89,7 +89,7 @@ var tagNames = map[string]string{
 // fieldExamples has an example value for each YAML key, for error messages. Keys that are not listed accept any text.
 var fieldExamples = map[string]string{
 	"type": "customer.create", "method": "POST", "result": "/id", "bodyField": "/requestId", "scheme": "natural", "form": "uuid",
-	"honoured": "false", "atLeastOnce": "true", "readOnly": "true", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",
+	"honoured": "false", "atLeastOnce": "true", "retryIfNotApplied": "true", "readOnly": "true", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",
 	"clientId": `"${CLIENT_ID}"`, "clientSecret": `"${SECRET}"`, "username": `"${API_USER}"`, "password": `"${PASSWORD}"`,
 
 	"steps":       "[{ name: first, request: …, idempotency: … }]",

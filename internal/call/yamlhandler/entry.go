@@ -208,19 +208,20 @@ func (p *parser) pointer(line int, text string) string {
 }
 
 // retry parses a handler's retry field. retry.attempts applies to repeatable calls. retry.backoff applies to those,
-// and also to failed requests for an access token. Polls and lookups have their own intervals.
+// to calls with retryIfNotApplied, and to failed requests for an access token. Polls and lookups have their own
+// intervals.
 func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
 	waits := func(r Request) bool {
-		return r.repeatable() || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0
+		return r.retried() || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0
 	}
 	if slices.ContainsFunc(d.Requests, waits) {
 		d.Retry = handler.RetryPolicy{BackoffMin: time.Duration(e.Retry.Backoff.from), BackoffMax: time.Duration(e.Retry.Backoff.to)}.WithDefaults(true)
 	}
 	switch {
-	case !slices.ContainsFunc(d.Requests, Request.repeatable):
+	case !slices.ContainsFunc(d.Requests, Request.retried):
 		d.Retry.Attempts, d.Retry.Implied = 1, true
 		if retry := field(item, "retry"); retry != nil {
-			p.errorf(retry.Line, "retry has no meaning without honoured: true, atLeastOnce: true or readOnly: true: the first failure is final")
+			p.errorf(retry.Line, "retry has no meaning without honoured: true, atLeastOnce: true, retryIfNotApplied: true or readOnly: true: the first failure is final")
 		}
 	case e.Retry.Attempts != nil:
 		d.Retry.Attempts, d.Retry.Declared = *e.Retry.Attempts, true

@@ -51,6 +51,8 @@ type idempotencyEntry struct {
 	Window         duration `yaml:"window"`
 	InProgress     int      `yaml:"inProgress"`
 	ReplayedHeader string   `yaml:"replayedHeader"`
+
+	RetryIfNotApplied bool `yaml:"retryIfNotApplied"`
 }
 
 func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
@@ -82,7 +84,13 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 			}
 		}
 	}
+	if d.RetryIfNotApplied = e.RetryIfNotApplied; d.RetryIfNotApplied && (d.Idempotent || d.AtLeastOnce) {
+		p.errorf(at(item, "idempotency", "retryIfNotApplied"), "retryIfNotApplied has no meaning with honoured: true or atLeastOnce: true, whose calls are retried anyway: remove it")
+	}
 }
+
+// retried reports whether any failure of the call leads to another.
+func (d Request) retried() bool { return d.repeatable() || d.RetryIfNotApplied }
 
 // repeatable reports whether the call may be sent again after an unknown outcome.
 func (d Request) repeatable() bool { return d.Idempotent || d.AtLeastOnce || d.ReadOnly }

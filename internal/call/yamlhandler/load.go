@@ -172,6 +172,8 @@ type Request struct {
 	AtLeastOnce bool // the call is not Idempotent, but a second effect is harmless
 	ReadOnly    bool // the step has no effect, so it is repeated without a key
 
+	RetryIfNotApplied bool // see handler.Step
+
 	Idempotent bool
 	Header     string         // the header that carries the key, if any
 	BodyField  string         // JSON pointer to the body field that carries the key, if any

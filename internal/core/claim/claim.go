@@ -75,6 +75,9 @@ type Claim struct {
 	// What the task has done.
 
 	journal.Journal // the finished steps and the pending one
+	// ConflictFence is the fence of the attempt that released the claim last, if the pending step's only doubt was then a
+	// first 409. Any other attempt makes it obsolete, so read it through DoubtsOnlyConflict.
+	ConflictFence int64 `json:"conflictFence,omitzero"`
 	// Result is the task's result, once it is COMPLETED.
 	Result *Result `json:"result,omitzero"`
 

@@ -113,7 +113,8 @@
 //	     were recorded. If they are too large or gone, it sends nothing, and their step never runs again.
 //	C35  An erase succeeds only if the claim is COMPLETED or CANCELLED: it cancels a failed task, and rejects
 //	     an unfinished one. It also rejects a failed one whose effect is partial or unknown, until that is
-//	     cancelled. The erased claim has none of the task's data, and no later write restores any.
+//	     cancelled, unless it has applied only TrySteps. The erased claim has none of the task's data, and no
+//	     later write restores any.
 //	     Its effect, fingerprints and retention stay, so a duplicate makes no call.
 //	C36  A parent stores its list of children before it creates their claims, and stores that they exist
 //	     before it sends any. No claim of a child is created after that, so no child runs twice. The step
@@ -139,6 +140,7 @@
 //	C43  A claim's labels derive from its current payload, and cost no write. A claim without labels gets them
 //	     when it is created, acquired, parked or failed. Only a repair replaces them, and an erase removes them.
 //	C44  An erase by label cancels a task only in a write which shows that it has those labels, and has failed with
-//	     the effect none or compensated. As an exception to C35, the erased claim retains its labels until its
-//	     children and messages are gone, so a repeat finds it. Any other erase removes them at once.
+//	     the effect none or compensated, or after only TrySteps. As an exception to C35, the erased claim retains
+//	     its labels until its children and messages are gone, so a repeat finds it. Any other erase removes them
+//	     at once.
 package claim

@@ -27,10 +27,16 @@ func (c *Claim) CheckErase() error {
 	switch {
 	case c.Status == StatusInProgress:
 		return ErrUnfinished
-	case c.HalfDone() && !c.CancelRequested:
+	case c.HalfDone() && !c.CancelRequested && !c.FailedAfterTries():
 		return ErrHalfDone
 	}
 	return nil
+}
+
+// FailedAfterTries reports whether the task has failed, and only TrySteps make its effect partial. An erase then loses
+// nothing that could be undone (worker/W22). c may be nil.
+func (c *Claim) FailedAfterTries() bool {
+	return c != nil && c.Status == StatusFailed && c.Effect() == journal.EffectPartial && c.OnlyTried()
 }
 
 // reasonCancelled is the reason of the Failure that stores the effect of an erased task which has never failed.

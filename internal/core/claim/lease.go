@@ -163,8 +163,8 @@ func (l *Lease) StartCall(ctx context.Context) error {
 	return nil
 }
 
-// WithdrawCall clears the mark that StartCall saved, for a call that was never made. If the write fails, a later
-// Release clears the mark too.
+// WithdrawCall clears the mark that StartCall saved, for a call that was never made or not applied. If the write fails,
+// a later Release clears the mark too.
 func (l *Lease) WithdrawCall(ctx context.Context) error {
 	l.setCalling(false)
 	if err := l.write(ctx, (*Claim).WithdrawCall); err != nil {

@@ -15,7 +15,7 @@ import (
 // was cancelled.
 func (c *Claim) StartCall() { c.Pending.CallStarted = !c.CancelRequested }
 
-// WithdrawCall clears callStarted, to record that the pending step's call was not made after all.
+// WithdrawCall clears callStarted, to record that the pending step's call was not made, or not applied.
 func (c *Claim) WithdrawCall() { c.Pending.CallStarted = false }
 
 // Complete stores the task's result.
@@ -39,6 +39,7 @@ func (c *Claim) Release(p journal.Pause) {
 	if p.Suspended && c.Signalled() && !c.CancelRequested {
 		return
 	}
+	c.noteConflict(p)
 	c.Pause(p)
 	waiting := Waiting{Reason: WaitRetrying, Description: p.Description, Fence: c.Fence}
 	switch {

@@ -88,6 +88,8 @@ type Step struct {
 	// AtLeastOnce declares that the call has no key, and that a second effect is harmless. The step is also
 	// Idempotent, because it may be repeated. It has no KeyWindow and no Poll.
 	AtLeastOnce bool
+	// RetryIfNotApplied lets a step that is not Idempotent be called again after the outcomes for which Waits is true.
+	RetryIfNotApplied bool
 
 	Unread    bool // no later step reads Result.Value, so a large one is not stored
 	Unmetered bool // the type's rate limits do not count the step's requests
@@ -160,6 +162,11 @@ type Step struct {
 // HasKey reports whether an idempotency key protects the step's repeats, which must therefore fit in its KeyWindow.
 func (s Step) HasKey() bool { return s.Idempotent && !s.ReadOnly && !s.AtLeastOnce }
 
+// Waits reports whether a non-idempotent call that was sent is made again after the outcome o (worker/W20).
+func (s Step) Waits(o Outcome) bool {
+	return s.RetryIfNotApplied && o.Kind == NotApplied && o.Retry == Free
+}
+
 // ProbeError is a health check that has failed.
 type ProbeError struct{ Report }
 
@@ -231,7 +238,7 @@ func (h Handler) WithDefaults() *Handler {
 	retries := h.Workflow != nil
 	for i, s := range h.Steps {
 		h.Steps[i].Timeout = cmp.Or(s.Timeout, message.DefaultTimeout)
-		retries = retries || s.Idempotent || s.Poll != nil || s.Lookup != nil
+		retries = retries || s.Idempotent || s.RetryIfNotApplied || s.Poll != nil || s.Lookup != nil
 	}
 	h.Retry = h.Retry.WithDefaults(retries)
 	return &h

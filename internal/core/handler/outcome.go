@@ -85,7 +85,7 @@ const (
 	// idempotency key.
 	Stored
 	// Conflict is a rejection that may also mean "an earlier call is still running", such as a 409 whose meaning the
-	// handler does not declare. The call is retried if an earlier call may have been applied.
+	// handler does not declare. That call may be an earlier attempt's, or a gateway's (worker/W19).
 	Conflict
 	// Inconclusive marks a lookup that has not found the effect, in a response that may be an error instead of "none".
 	Inconclusive

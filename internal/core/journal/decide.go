@@ -26,6 +26,8 @@ type Observation struct {
 	// Journal.review sets these from the outcome that the handler reported, before it corrects that outcome.
 	rejected bool // the downstream has rejected the request; a corrected outcome can be Final for other reasons
 	ownWait  bool // Outcome.After is the worker's own wait, not a downstream's Retry-After
+
+	firstConflict bool // a 409 that only a second call can confirm (worker/W19)
 }
 
 // Conditions are the limits, settings and current time that Decide needs. All times are by the Service Bus clock.
@@ -84,6 +86,7 @@ type Pause struct {
 	Until          time.Time      // when Delay ends; zero if the next attempt may start at once
 	Counted        bool           // the call spent a try
 	NothingApplied bool           // this attempt did not apply the pending step
+	Conflict       bool           // the only doubt is a 409, and the wait outlasts the call's timeout
 	Accepted       *Operation     // the next attempt polls this operation
 	Lookup         bool           // the next attempt looks up the effect
 	Postponed      bool           // this attempt skipped its lookup, which therefore does not count towards maxLookups
@@ -139,6 +142,7 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 	}
 	if d.Action == Wait {
 		d.Pause = j.limitPause(d.Pause, o, c)
+		d.Pause.Conflict = o.firstConflict && d.Pause.Delay >= step.Timeout // a key window or notAfter may have cut the wait
 	}
 	d.LookUp = reason != "" && j.needsLookup(step, o)
 	return d
@@ -147,6 +151,7 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 // review returns the observation with the outcome that the decision is based on.
 func (j *Journal) review(step handler.Step, o Observation) Observation {
 	o.rejected, o.ownWait = o.Definite() && o.Class == "", o.Cause == handler.NotSent
+	o.firstConflict = o.Definite() && o.Cause == handler.Conflict && step.HasKey() && j.Pending.Accepted == nil && !j.earlierDoubt()
 	o.Outcome = j.interpret(step, o)
 	if step.AtLeastOnce && o.Kind == handler.Unknown && o.Retry == handler.Free {
 		o.Retry = handler.Counted // the call may have had an effect, and the tries limit how many there are
@@ -179,11 +184,14 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 			o.Retry = handler.Free
 		}
 	case !step.Idempotent:
-		if o.Cause != handler.NotSent {
+		if o.Cause != handler.NotSent && !step.Waits(o) {
 			o.Retry = handler.Final // a second call could be a second effect
 		}
 	case step.AtLeastOnce && o.Cause == handler.Unproven:
 		o.Retry = handler.Final
+	case observed.firstConflict:
+		o.Kind, o.Retry, o.After = handler.Unknown, handler.Free, max(o.After, step.Timeout)
+		o.Description = message.Line(o.Description + ": a gateway may have repeated the request, so a second call must confirm this")
 	case o.Cause == handler.Conflict && j.earlierDoubt():
 		o.Kind, o.Retry = handler.Unknown, handler.Counted // the earlier call may still be running
 	case observed.Excused:
@@ -227,6 +235,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	// before a replay that nothing was applied.
 	case !polling && step.HasKey() && c.KeyWindow.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.KeyWindow.Usable() <= 0):
 		return message.KeyWindowPassed
+	case o.firstConflict: // it is no outage, so the deadline does not apply
 	case o.Retry == handler.Free && c.Now.Add(j.requestedWait(o, c)).After(c.Deadline):
 		return message.DeadlinePassed
 	case o.Retry == handler.Counted && j.triesLeft(step, c.Retry) <= 1+j.lostTries(step, c.LostLeases):

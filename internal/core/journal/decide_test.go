@@ -86,6 +86,9 @@ func stuck(s *situation)        { s.seen.StillRunning = true }
 func lookupFailed(s *situation) { s.seen.RetryLookup = true }
 func lastLookup(s *situation)   { s.Pending.Lookups = maxLookups - 1 }
 
+// endingSoon makes notAfter pass before the call's timeout.
+func endingSoon(s *situation) { s.step.Timeout, s.NotAfter = time.Minute, s.Now.Add(time.Second) }
+
 func withLookup(s *situation) {
 	s.step.Lookup = func(context.Context, handler.Call) handler.Outcome { return handler.Outcome{} }
 }
@@ -103,6 +106,7 @@ func describe(d Decision) string {
 	}{
 		{d.Action == Fail, d.Failure.Reason + " " + d.Failure.Outcome}, {d.Failure.StoredRejection, "stored"}, {d.LookUp, "look-up-first"},
 		{d.Pause.Counted, "counted"}, {d.Pause.NothingApplied, "clean"}, {d.Pause.Accepted != nil, "poll"}, {d.Pause.Lookup, "lookup"}, {d.Pause.KeepLease, "keep-lease"},
+		{d.Pause.Conflict, "conflict"},
 	} {
 		if flag.set {
 			words = append(words, flag.word)
@@ -135,7 +139,10 @@ func TestDecide_Table(t *testing.T) {
 		{"rejected after a timeout", decide(notApplied, final, afterTimeout), "fail DownstreamRejected unknown"},
 		{"rejected under this key for good", decide(notApplied, final, because(handler.Stored)), "fail DownstreamRejected none stored"},
 		{"the request cannot be built", decide(notApplied, final, because(handler.NotSent)), "fail InvalidPayload none"},
-		{"a first conflict", decide(notApplied, final, because(handler.Conflict)), "fail DownstreamRejected none"},
+		{"a first conflict", decide(notApplied, final, because(handler.Conflict), lastAttempt, overdue), "wait conflict"},
+		{"a first conflict too late to wait for", decide(notApplied, final, because(handler.Conflict), endingSoon), "wait"},
+		{"a first conflict as the key expires", decide(notApplied, final, because(handler.Conflict), keyExpiring), "fail KeyWindowPassed unknown"},
+		{"a conflict without a key", decide(notApplied, final, because(handler.Conflict), atMostOnce), "fail DownstreamRejected none"},
 		{"a conflict after a timeout", decide(notApplied, final, because(handler.Conflict), afterTimeout), "wait counted"},
 		{"throttled", decide(notApplied, free, lastAttempt), "wait clean"},
 		{"throttled past the deadline", decide(notApplied, free, overdue), "fail DeadlinePassed none"},

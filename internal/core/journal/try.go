@@ -2,6 +2,7 @@ package journal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -38,6 +39,13 @@ func (e Entry) Try() Try {
 
 // IsTry reports whether the entry records a TryStep.
 func (e Entry) IsTry() bool { return e.Try().Effect != "" }
+
+// OnlyTried reports whether TrySteps of the present round are the task's only applied steps, so that it has nothing to
+// undo. It ignores the pending step.
+func (j *Journal) OnlyTried() bool {
+	other := func(e Entry) bool { return e.Applied() && !e.IsTry() || e.Children.Compensated > 0 }
+	return !j.Rounds.HadEffect && slices.ContainsFunc(j.entries(), Entry.IsTry) && !slices.ContainsFunc(j.entries(), other)
+}
 
 // FailedTries returns a warning for each TryStep of the present round that has failed.
 func (j *Journal) FailedTries() (warnings []string) {

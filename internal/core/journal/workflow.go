@@ -36,7 +36,7 @@ type Workflow struct {
 	Later []string `json:"later,omitempty"`
 
 	// Undoing is the error of the workflow function. It is set when the first compensation
-	// starts, and no other step can run from then on.
+	// starts, or when TrySteps alone end as compensated (worker/W22). No other step can run from then on.
 	Undoing string `json:"undoing,omitzero"`
 	// UndoFinished is set once the last compensation has run. Finding a compensation for each step in Entries would not
 	// prove that, because a step may have several.
@@ -303,6 +303,12 @@ func (j *Journal) hasUndo(index int) bool {
 	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 }) && j.Workflow.Entries[index].Children.Partial == 0
 }
 
+// UndoBegun reports whether a compensation of the entry with the given index is pending or applied.
+func (j *Journal) UndoBegun(index int) bool {
+	pending, _ := j.PendingStep()
+	return pending.Undoes == index+1 || slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 })
+}
+
 // CompensationUnverified reports whether an operator resolved the step at the given journal index, and a worker then
 // ran that step's compensation. If the operator's result was wrong, the compensation may have succeeded without
 // undoing anything. It returns false if an operator resolved, and thus confirmed, the compensation too.
@@ -323,7 +329,7 @@ func (j *Journal) undoneSoFar(index int) bool {
 }
 
 // FinalEffect is the effect of a workflow that has failed and has no compensation left to run. A TryStep cannot be
-// compensated. It makes the effect partial only if nothing else was compensated.
+// compensated. It makes the effect partial only if nothing else was compensated, and Undoing is not set (worker/W22).
 func (j *Journal) FinalEffect() string {
 	if j.Rounds.HadEffect {
 		return EffectPartial
@@ -335,8 +341,10 @@ func (j *Journal) FinalEffect() string {
 			effect = EffectCompensated
 		case !e.Applied():
 		case e.IsTry():
-			if effect == EffectNone {
+			if effect == EffectNone && j.Workflow.Undoing == "" {
 				effect = EffectPartial
+			} else if effect == EffectNone {
+				effect = EffectCompensated
 			}
 		case !j.undoneSoFar(i):
 			return EffectPartial

@@ -26,7 +26,7 @@
 //	    was written to or read from the claim. The order is claim, event, dead letter. The
 //	    exceptions are IdempotencyKeyReused, TooOld and MessageExpired, which may dead-letter a
 //	    message without failing its task, and then publish nothing.
-//	W1  A non-idempotent call is made at most once: only after this holder has
+//	W1  A non-idempotent call is made at most once, except under W20: only after this holder has
 //	    confirmed that callStarted is saved, and only while the lease is valid.
 //	W2  An idempotent call is made only within the declared key window, and only while
 //	    the lease is valid. A call of any length runs while the lease is renewed.
@@ -68,10 +68,20 @@
 //	    gets that outcome only after a confirmed write has stored it. The step counts as applied, and its
 //	    outcome reaches no circuit breaker, tenant or Retry-After.
 //	W16 A call that was not applied clears the unknown outcomes of its step's earlier calls only if the handler
-//	    reports that none of them was applied, and that none can still be.
+//	    reports that none of them was applied, and that none can still be. W19 has the one exception.
 //	W17 A message whose claim id may not identify it starts no task, and is not dropped as another message's
 //	    duplicate. It is dead-lettered, unless its claim exists under its own MessageId, or it is a retry,
 //	    wake-up or replay of an accepted message. While that claim cannot be read, the message waits in place.
 //	W18 A 2xx that proves nothing fails an at-least-once call as OutcomeUnknown, so that only a replay with an
 //	    assertion repeats it. An operation that was accepted but cannot be polled fails an idempotent call likewise.
+//	W19 The first 409 of a call with a key is an unknown outcome, unless it is a stored response or the handler
+//	    declares it a rejection. The call is repeated once its timeout has passed, which spends no try and ignores
+//	    the deadline. A second 409 is a rejection only if that first one is the step's only doubt.
+//	W20 A non-idempotent call is repeated only if its step declares RetryIfNotApplied, and the call has reported
+//	    that it was not applied and must wait. It then waits like an idempotent one. Any doubt fails the task.
+//	W21 No compensation of a step starts if a child with an effect that remains, or such a descendant, had an
+//	    exclusive key. The task fails as partial, and names those children. Once a compensation of that step has
+//	    begun, all of them finish.
+//	W22 If the function of an exclusive task or a child returns an error, and only TrySteps were applied, the effect
+//	    is compensated, and no step runs again. Any other such task is partial, and can be replayed or erased.
 package worker

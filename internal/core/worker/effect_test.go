@@ -35,7 +35,7 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) {
 		"one expired attempt":      {"", outcomes{throttled, crashed, rejected}, message.DownstreamRejected, journal.EffectUnknown},
 		"a result ends the doubt":  {"a b", outcomes{timedOut, succeeded, rejected}, message.DownstreamRejected, journal.EffectPartial},
 		"idempotent steps retry":   {"a -b c", outcomes{timedOut, succeeded, succeeded, timedOut, succeeded}, "", journal.EffectApplied},
-		"conflict without doubt":   {"", outcomes{throttled, conflict}, message.DownstreamRejected, journal.EffectNone},
+		"conflict without doubt":   {"", outcomes{throttled, conflict, conflict}, message.DownstreamRejected, journal.EffectNone},
 		"conflict after a timeout": {"", outcomes{timedOut, conflict, succeeded}, "", journal.EffectApplied},
 		"conflicts spend attempts": {"", outcomes{timedOut, conflict, conflict, conflict}, message.AttemptsExhausted, journal.EffectUnknown},
 		"no token is no call":      {"-", outcomes{noToken, succeeded}, "", journal.EffectApplied},

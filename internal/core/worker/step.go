@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 
@@ -125,7 +126,13 @@ func (a *attempt) call(ctx context.Context, step handler.Step, window journal.Ke
 	if o.Kind == handler.NotApplied && o.Cause == handler.NeverApplied {
 		a.lease.RuleOutEarlierCalls() // worker/W16
 	}
-	if !step.Idempotent && o.Cause == handler.NotSent {
+	if current := a.lease.Claim(); o.Definite() && o.Status == http.StatusConflict && current.DoubtsOnlyConflict() {
+		a.lease.RuleOutEarlierCalls() // worker/W19
+		if o.Cause == handler.Conflict {
+			o.Cause = 0 // or it would count as a first 409 again
+		}
+	}
+	if !step.Idempotent && (o.Cause == handler.NotSent || step.Waits(o.Outcome)) {
 		a.withdrawCall(ctx)
 	}
 	return o

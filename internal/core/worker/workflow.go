@@ -227,6 +227,11 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 		}
 		return e, false, d
 	}
+	if undoes > 0 {
+		if d := f.checkUndo(ctx, step.Name, undoes-1); d.Action != journal.Continue {
+			return e, false, d
+		}
+	}
 	at := position{keyWindow: f.windowOf(step), longestCall: step.Timeout}
 	if d := f.begin(ctx, step, plan, at); d.Action != journal.Continue {
 		return e, false, d

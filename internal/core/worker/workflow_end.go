@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,14 @@ func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 	}
 	current := f.lease.Claim()
 	w := current.Workflow
-	if n := len(w.Entries); n > 0 && w.Entries[n-1].Rejection != nil && f.tried != n {
+	if current.OnlyTried() && (current.Exclusion.Key != "" || current.Parent != nil) { // others wait for it (worker/W22)
+		undoing := cmp.Or(w.Undoing, f.undoing)
+		f.lease.Stage(func(c *claim.Claim) {
+			c.Edit().Undoing = undoing
+			c.EndFailed()
+		})
+		current = f.lease.Claim()
+	} else if n := len(w.Entries); n > 0 && w.Entries[n-1].Rejection != nil && f.tried != n {
 		failure.StoredRejection = w.Entries[n-1].Rejection.Stored
 		f.retract()
 	} else if children := current.NewestChildren().Rejected; children != nil {

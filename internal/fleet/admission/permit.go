@@ -231,7 +231,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 		o.After = 0 // the trial has failed, but its Retry-After does not apply to the type
 	}
 	defer p.weigh(b, o, poll, now)
-	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || poll || o.Cause == handler.NotSent)
+	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || step.Waits(o) || poll || o.Cause == handler.NotSent)
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		if b.open() && o.Class != "" {

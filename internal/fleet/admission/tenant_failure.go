@@ -105,7 +105,7 @@ func (p *permit) observeTenant(now time.Time, b *breaker, step handler.Step, o h
 
 // holdTenant holds the task's tenant back after a 401 or 429, and reports whether the tenant has newly failed.
 func (p *permit) holdTenant(now time.Time, b *breaker, step handler.Step, o handler.Outcome, poll bool) (newly bool) {
-	t, repeatable := p.tenant(), step.Idempotent || poll
+	t, repeatable := p.tenant(), step.Idempotent || step.Waits(o) || poll
 	if newly = t.failure == nil; newly {
 		t.failure = &tenantFailure{since: now}
 		p.log(p.ctx, slog.LevelWarn, "tenant held back", b, p.tenantAttr(), slog.String("cause", string(o.Class)), slog.String("call", o.Description))

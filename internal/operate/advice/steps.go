@@ -336,7 +336,7 @@ func (p *plan) end() {
 		p.add(UndoChecked, Discard, p.onLetter(true))
 	case p.Effect == journal.EffectCompensated && !p.replaysChildren(), o.Verdict == deadletter.Inert && !o.Replay && !o.Resolve && !o.Repair && !p.blocked && !p.cancel.Early:
 		p.add(NothingLeft, Discard, p.onLetter(true))
-	case c.Missing, p.rejectedAfterEffect():
+	case c.Missing, p.rejectedAfterEffect(), p.Failure != nil && message.UndoWithheld(p.Failure.Reason, p.Failure.Description):
 		p.stop(UndoneByHand)
 	case !o.Cancel:
 		p.stop(GivenUp)

@@ -26,7 +26,7 @@ func (t task) EraseForm() *stepForm {
 // EraseNeedsCancel reports whether an erase would reject the task as half done.
 func (t task) EraseNeedsCancel() bool {
 	parentCancelled := t.ParentID != "" && t.Offers.Barred
-	return t.Failed() && deadletter.NeedsConfirmation(t.Effect) && !parentCancelled
+	return t.Failed() && deadletter.NeedsConfirmation(t.Effect) && !parentCancelled && !t.FailedAfterTries()
 }
 
 // CancelForErase returns the cancel form of a half-done execution, whose advice has none. It is nil for any other task.

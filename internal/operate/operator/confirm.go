@@ -24,7 +24,7 @@ func EraseWarning(id, effect string, owesCompensation bool) string {
 func (o *Operator) confirmErase(r EraseRequest, tasks []claim.Claim) error {
 	ask := false
 	for _, c := range tasks {
-		if !r.confirmed && c.Erasure == nil && deadletter.NeedsConfirmation(c.Effect()) {
+		if !r.confirmed && c.Erasure == nil && deadletter.NeedsConfirmation(c.Effect()) && !c.FailedAfterTries() {
 			o.warn("%s", EraseWarning(c.ID, c.Effect(), c.Workflow != nil && c.Workflow.Undoing != "" && !c.Workflow.UndoFinished))
 			ask = true
 		}

@@ -100,7 +100,7 @@ func (t *target) confirmExecution(c *cobra.Command, name string) error {
 	if err != nil {
 		return a.suggestSources(c.Context(), err)
 	}
-	if e.Status == client.Running || e.Erasure != nil || !deadletter.NeedsConfirmation(e.Effect) {
+	if e.Status == client.Running || e.Erasure != nil || !deadletter.NeedsConfirmation(e.Effect) || a.namedExecution(e, "").FailedAfterTries() {
 		return nil
 	}
 	if e.Status == client.Failed && !e.Replay.Barred { // the API decides on a barred one, whose parent may be cancelled
