@@ -77,6 +77,12 @@ func (m *model) call(s state, w int) {
 	if step.Idempotent {
 		m.fault(s, "calls, and is throttled:", w, func(f *state) { m.notApplied(f, w) })
 	}
+	if step.HasKey() {
+		m.conflicts(s, w, effect, key)
+	}
+	if step.RetryIfNotApplied {
+		m.askedToWait(s, reached, w, step)
+	}
 	if s.keyKnown[effect]&key != 0 {
 		return
 	}

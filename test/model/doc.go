@@ -14,6 +14,7 @@
 //	repair        a second run with another payload, or from another tool
 //	ifnotfound    a second run that depends on a lookup
 //	ruleout       a transaction that proves that no earlier call was applied
+//	conflict      a 409 that a second call must confirm, and a non-idempotent call that waits after a 429
 //	mutants       broken rules that the search must catch
 //	workflow_*    a second search, described under Workflows
 //	lease         a third, described under Leases
@@ -50,6 +51,8 @@
 //   - A read comes from a replica that lags by one version, regardless of session tokens.
 //   - A request is lost, late or rejected, or gets no response. An accepted operation, a poll or
 //     a lookup fails or is postponed. A lease is renewed during a call.
+//   - A call with a key gets a 409, from the downstream or for a gateway's repeat of a request that is applied.
+//     A gateway does not also repeat the call that asks again.
 //   - A scheduled retry, a settlement or a publication is lost or half done. A task is sent twice,
 //     or an event is delivered twice. A dead letter is examined or removed.
 //   - An orchestrator sends a task, and then crashes or clears its unsent mark at any later time.
@@ -242,7 +245,7 @@
 // This search runs worker.Worker.Handle for two tasks with one key, and interleaves their requests. Task B has one step.
 // Task A has two steps, starts an operation, or is a workflow that reads first. In three more scenarios, A is repaired to
 // another key and back, also reaches workers without the option, or has an empty key. In others, it passes its read to
-// Continue, or any of its messages may have expired. A may be rejected or reach the
+// Continue, starts with a TryStep, or any of its messages may have expired. A may be rejected or reach the
 // deadline of its wait. An operator may replay, assert, resolve, cancel or erase it any number of times, the last three
 // with claim.Manager. In every state (exclusive/X1 to X7, X9 and X10):
 //
@@ -251,6 +254,7 @@
 //   - A worker with the option calls at most one step of a claim without a key in each attempt, and none if the key is empty.
 //   - No task continues from a read that the other task has outdated.
 //   - A task that has done nothing has no key once its expired message is dead-lettered, and no erase blocks a free key.
+//   - A task that is rejected after only a TryStep frees its key without an operator, and never calls again (worker/W22).
 //   - No erase cancels a half-done task. An erase by label removes the labels in a later write.
 //   - A claim never denies a call that its task has made, and a waiter is never in doubt.
 //   - A waiter fails if and only if it has waited its limit for one holder, or a day in all since its last replay. Time

@@ -16,7 +16,7 @@ import (
 // keyScenario selects what task A does. Task B always has one idempotent step, and the first account.
 type keyScenario struct {
 	description string
-	steps       []string // a workflow if the first is stepRead
+	steps       []string // a workflow if the first is stepRead or stepTry
 	erases      bool     // claims may be erased or deleted
 	repairs     bool     // an operator may move A to the other account, and back
 	restarts    bool     // an operator may repair A with the same payload
@@ -293,7 +293,7 @@ func (x *keySearch) expandTask(r rival, t rivalState) {
 		if v == nil || r == rivalB && action != cancelsRival || erases && !x.erases {
 			continue
 		}
-		if action == cancelsRival && c.Status == claim.StatusFailed && c.effect != journal.EffectNone {
+		if action == cancelsRival && c.Status == claim.StatusFailed && c.effect != journal.EffectNone && !t.rejectedAfterTry() {
 			kind = needed
 		} else if erases && c.effect != journal.EffectUnknown {
 			kind = faulty
@@ -483,7 +483,10 @@ func (s *keyMove) call(w *keyWorker, fault keyFault) keyResponse {
 	reads, polls := w.request.step == stepRead, w.request.verb == pollsStep
 	t.read, t.outdated = t.read && !reads, t.outdated && !reads
 	s.noteCall(w)
+	s.require(t.claim.Workflow == nil || t.claim.Workflow.Undoing == "", finalTaskCalls)
 	switch {
+	case w.request.step == stepTry:
+		outcome = tryOutcome(fault)
 	case fault == isRejected, fault == rejectionUnconfirmed:
 		outcome, t.operating, t.doubtful = handler.NotApplied, t.operating && !polls, t.doubtful && !polls
 	case fault == isAccepted: // the operation stands for every earlier call with its idempotency key

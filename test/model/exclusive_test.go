@@ -134,7 +134,7 @@ var keyMutants = []keyMutant{
 }
 
 func TestExclusive_SearchCatchesMutants(t *testing.T) {
-	for _, mu := range slices.Concat(keyMutants, holderMutants) {
+	for _, mu := range slices.Concat(keyMutants, holderMutants, tryMutants) {
 		t.Run(mu.description, func(t *testing.T) {
 			_, violation, trace := exploreKeys(t, mu.scenario, mu, keyLimits{workers: 2, faults: 1})
 			if t.Log(trace); violation != mu.want {

@@ -284,12 +284,13 @@ func (p *keyProcess) Delete(_ context.Context, key string, unchanged claim.ETag)
 	return response.err
 }
 
-// The steps of the handlers. Only stepOnce lacks an idempotency key.
+// The steps of the handlers. Only stepOnce and stepTry lack an idempotency key.
 const (
 	stepRead  = "read"
 	stepFirst = "first"
 	stepLast  = "last"
 	stepOnce  = "once"
+	stepTry   = "try"
 	stepAsync = "async" // may be accepted as an operation
 
 	stepContinue = "continue" // not a step: the workflow starts its next round with the steps that follow
@@ -306,7 +307,8 @@ func (p *keyProcess) step(name string) handler.Step {
 			return o
 		}
 	}
-	step := familyStep(name, name != stepOnce, request(callsStep))
+	step := familyStep(name, name != stepOnce && name != stepTry, request(callsStep))
+	step.Try = name == stepTry
 	if step.ReadOnly = name == stepRead; name == stepAsync {
 		step.Poll = request(pollsStep)
 	}
@@ -321,7 +323,7 @@ func (p *keyProcess) handler() *handler.Handler {
 	for _, name := range names {
 		h.Steps = append(h.Steps, p.step(name))
 	}
-	if steps := h.Steps; names[0] == stepRead {
+	if steps := h.Steps; names[0] == stepRead || names[0] == stepTry {
 		h.Steps, h.Workflow = nil, func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
 			for _, step := range stepsOfRound(steps, c) {
 				if rejection := ask(requestFor(step)).Rejection; rejection != nil {

@@ -44,11 +44,12 @@ var deploys = []deploy{
 	{"at least once and idempotent", with(steps(true), repeated), steps(true)},
 	{"at least once and non-idempotent", with(steps(true), repeated), steps(false)},
 	{"a transaction", with(steps(true), transactional), with(steps(true), transactional)},
+	{"retry if not applied, on one worker only", with(steps(false, true), patient), steps(false, true)},
 	{"long calls", with(steps(true), long), with(steps(false), long)},
 }
 
 // A task has at most one effect and one result, and can always finish, in every interleaving within the limits.
-// That covers C1 to C4, C8 to C14, W4, W5, E1 to E8 and D1 of docs/internals/promises.md.
+// That covers C1 to C4, C8 to C14, W4, W5, W19, W20, E1 to E8 and D1 of docs/internals/promises.md.
 func TestProtocol_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 )
@@ -65,6 +66,13 @@ var ignorePlan = misread(func(c *claim.Claim, req claim.Request) { c.Plan.Steps 
 var mutants = []mutant{
 	{"a call in doubt may become at least once", ignorePlan, "at least once and idempotent", 1, secondEffect},
 	{"a rollback alone rules out earlier calls", func(r *rules) { r.barsEarlierAttempts = false }, "a transaction", 2, effectDenied},
+	{"a first 409 is a rejection", func(r *rules) { r.doubtsConflict = false }, "idempotent", 1, effectDenied},
+	{"a second 409 removes any doubt", func(r *rules) {
+		r.confirmsConflict = func(c *claim.Claim) bool { return c.Pending.Unrecorded > 1 }
+	}, "idempotent", 1, effectDenied},
+	{"a 503 counts as not applied", func(r *rules) {
+		r.waits = func(_ handler.Step, o handler.Outcome) bool { return o.Retry == handler.Free }
+	}, "retry if not applied, on one worker only", 1, secondEffect},
 	{"an unsent task loses its mark and gets no outbox entry", func(r *rules) { r.exchangesMark = false }, "idempotent", 0, taskLost},
 	{"an expiry stops any task", func(r *rules) { r.expiresAnyTask = true }, "steps, the second non-idempotent", 1, expiredHalfDone},
 	{"a read-back compares only owner and fence", func(r *rules) {

@@ -35,6 +35,7 @@ type record struct {
 	outcome           string
 	plan              int   // the handler's recorded steps, as an index into plans
 	unrecorded        uint8 // how many attempts may have made a call whose outcome was never recorded; capped at 2
+	conflictFence     uint8 // 0 once it is obsolete
 	keyRun            uint8
 	cancel            bool // models Claim.CancelRequested
 	accepted          bool
@@ -125,7 +126,7 @@ func (r record) claim() *claim.Claim {
 	c := &claim.Claim{
 		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], Nonce: names[r.writer],
 		LeaseSeconds: int(lease / time.Second), Fingerprint: fingerprint,
-		Starts: int(r.starts), Released: r.released,
+		Starts: int(r.starts), Released: r.released, ConflictFence: int64(r.conflictFence),
 		Journal: journal.Journal{
 			Plan:    journal.Plan{Idempotent: r.idempotent, NonIdempotent: r.nonIdempotentStep},
 			Pending: journal.Pending{CallStarted: r.callStarted, FirstCallAt: now, Failures: int(r.failures)},
@@ -180,6 +181,9 @@ func abstract(c claim.Claim) record {
 		if _, finished := c.Steps[step]; finished {
 			r.finishedSteps |= 1 << i
 		}
+	}
+	if c.ConflictFence >= c.Fence-1 {
+		r.conflictFence = uint8(c.ConflictFence)
 	}
 	for _, resolved := range c.Resolutions {
 		r.resolved = resolution{resolved.Step, uint8(resolved.Run)}

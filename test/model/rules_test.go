@@ -22,6 +22,8 @@ type rules struct {
 	resolve          func(current claim.Claim, r claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error)
 	effect           func(*claim.Claim) string
 	eligible         func(*claim.Claim, time.Time) claim.Eligibility
+	confirmsConflict func(*claim.Claim) bool
+	waits            func(handler.Step, handler.Outcome) bool
 	acquiredBy       func(current claim.Claim, owner string) bool
 	readBack         func(current *claim.Claim, owner string, fence int64, mine func(string) bool) claim.Proof
 	next             func(current execution.Execution, ev message.Event, now time.Time) (execution.Change, execution.Decision)
@@ -42,6 +44,7 @@ type rules struct {
 	assertionWaits       bool    // every replay with an assertion waits until no call can be in flight
 	lookupWaits          bool    // so does a replay that depends on a lookup
 	barsEarlierAttempts  bool    // a transaction's proof also stops an earlier attempt that has not begun its own
+	doubtsConflict       bool    // the first 409 of a call with a key is an unknown outcome
 }
 
 var product = rules{
@@ -52,6 +55,7 @@ var product = rules{
 	writesCallStarted: true, ownerPerAcquire: true, uniqueRetryIDs: true, deadLetterReadsClaim: true, assertionWaits: true, lookupWaits: true,
 	obeysCancel: true, barsEarlierAttempts: true, exchangesMark: true, notFound: opFail, pollTimeout: exhaustedOutcome,
 	effect: (*claim.Claim).EffectIfNotApplied, eligible: (*claim.Claim).Replay,
+	doubtsConflict: true, confirmsConflict: (*claim.Claim).DoubtsOnlyConflict, waits: handler.Step.Waits,
 }
 
 // These are the keys and values of the caches for the product's decisions. Millions of states lead to only thousands
@@ -212,6 +216,8 @@ func (m *model) afterWrite(a writeInput) id {
 		c.Release(journal.Pause{Until: later, Counted: true})
 	case opUncounted:
 		c.Release(journal.Pause{Until: later})
+	case opConflict:
+		c.Release(journal.Pause{Until: later, Conflict: true})
 	case opAccept:
 		c.Release(journal.Pause{Until: later, Accepted: &journal.Operation{}})
 	case opLookup:

@@ -29,6 +29,8 @@ type state struct {
 	overdue        bool     // the deadline has passed
 	tooOld         bool     // notAfter has passed
 
+	gatewayRepeated bool // a gateway has repeated a request, and passed on the 409
+
 	// The state of the orchestrator and its execution.
 	exec           status
 	run            uint8
@@ -127,12 +129,13 @@ const (
 	opClearDoubt // stores that the lookup of a replay has found nothing
 	opRuleOut    // stores that no earlier call was applied
 	opExpire     // releases the claim without backoff, because the message has expired
+	opConflict   // releases the claim after a first 409
 	settleDone
 	settleDead  // a dead letter that makes the reconciler read the claim
 	settleInert // a dead letter that does not affect the execution, modelled as removed
 )
 
-var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "lookup's result", "proof about earlier calls", "release at expiry", "complete", "dead-letter", "dead-letter (inert)"}
+var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "lookup's result", "proof about earlier calls", "release at expiry", "release after a 409", "complete", "dead-letter", "dead-letter (inert)"}
 
 // outcome is a failure's reason and effect, as an index into failures.
 type outcome uint8

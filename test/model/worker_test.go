@@ -325,7 +325,7 @@ func (m *model) written(t *state, w int) {
 		m.conclude(t, w, acquireResult{kind: claim.Failed}, slot.view)
 	case opExpire:
 		slot.phase, slot.op, slot.view, slot.trust = settling, settleDead, 0, false
-	case opRelease, opCounted, opUncounted, opAccept, opLookup:
+	case opRelease, opCounted, opUncounted, opAccept, opLookup, opConflict:
 		m.conclude(t, w, acquireResult{kind: claim.Busy}, 0)
 	}
 }

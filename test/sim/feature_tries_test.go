@@ -33,12 +33,20 @@ const (
 // has done, and fails no task (worker/W15). The feature also uses checkOnce and checkEnds.
 const checkTried = "W15"
 
+// checkOnlyTried names the check that an exclusive task or a child that fails after only TrySteps needs no operator
+// (worker/W22).
+const checkOnlyTried = "W22"
+
+// The types of the tasks. A reminder is exclusive, and fails after its TrySteps. So does a recall's child, without a key.
+const visitType, reminderType, recallType, recalledType = "visit", "reminder", "recall", "recalled"
+
 var receptionists = []string{receptionist + "-1", receptionist + "-2"}
 
 // visitsPlan has what happens to each task, by its key.
 type visitsPlan struct {
 	Texts     map[string][2]string // what the text service does with the first and the second try
-	CalledOff map[string]bool      // the workflow function returns an error at its end
+	Types     map[string]string
+	CalledOff map[string]bool // the workflow function returns an error at its end
 }
 
 // textTry is what has been observed of one TryStep.
@@ -69,7 +77,7 @@ func init() {
 	register(feature{
 		name: trySteps, chance: 0.05, steady: true, taskless: true, causes: azureFails, stage: stageFaults,
 		excludes: []string{failover}, // this feature's operator sends no lost message again
-		checks:   []string{checkTried},
+		checks:   []string{checkTried, checkOnlyTried},
 		counts:   []string{booksVisit, triesAgain, triesInVain, triesUnnoticed},
 		generate: (*choice).planVisits,
 		entities: func(_ *plan, c *brokeremulator.Config) {
@@ -90,14 +98,14 @@ func init() {
 
 func (c *choice) planVisits() {
 	p := planning[visitsPlan](c)
-	p.Texts, p.CalledOff = map[string][2]string{}, map[string]bool{}
+	p.Texts, p.Types, p.CalledOff = map[string][2]string{}, map[string]string{}, map[string]bool{}
 	c.plan.Others = append(c.plan.Others, receptionists...)
 	text := func() string {
 		return oneOf(c, "sends", "sends", "rejects", "throttles", "loses request", "loses response", "hangs", "panics")
 	}
-	for n := range 10 {
+	for n, taskType := range append(slices.Repeat([]string{visitType}, 10), reminderType, reminderType, reminderType, recallType, recallType) {
 		task, at := fmt.Sprint("visit", n), c.time(time.Minute, 12*time.Minute)
-		p.Texts[task], p.CalledOff[task] = [2]string{text(), text()}, c.oneIn(2)
+		p.Texts[task], p.Types[task], p.CalledOff[task] = [2]string{text(), text()}, taskType, c.oneIn(2)
 		for range oneOf(c, 1, 1, 2) {
 			c.add(step{At: at, Kind: booksVisit, Body: task})
 		}
@@ -106,7 +114,8 @@ func (c *choice) planVisits() {
 }
 
 func (s *simulation) bookVisit(st step) {
-	s.insist("booking "+st.Body, func() bool { return s.tryProduce(visitsQueue, foreign(decoder.FormatJSON, "visit", st.Body)) })
+	taskType := planned[visitsPlan](s.plan).Types[st.Body]
+	s.insist("booking "+st.Body, func() bool { return s.tryProduce(visitsQueue, foreign(decoder.FormatJSON, taskType, st.Body)) })
 	s.count(st.Kind)
 }
 
@@ -118,7 +127,7 @@ func (s *simulation) startReceptionist(r *running) {
 		return s.applyEffect(id, t.Payload.For, t.IdempotencyKey)
 	}
 	withResult := func(ctx context.Context, t oneeffect.Task[rental]) (int, error) { return 0, applies(ctx, t) }
-	oneeffect.HandleWorkflow(w, "visit", func(wf *oneeffect.Workflow[rental]) (int, error) {
+	oneeffect.HandleWorkflow(w, visitType, func(wf *oneeffect.Workflow[rental]) (int, error) {
 		_, _ = oneeffect.RunStep(wf, "charge", idempotentChange, withResult)
 		wf.Compensate("refund", idempotentChange, applies)
 		if s.tryText(wf, id, 0) == oneeffect.EffectNone {
@@ -128,6 +137,17 @@ func (s *simulation) startReceptionist(r *running) {
 		if wf.Sleep("visit", time.Minute); planned[visitsPlan](s.plan).CalledOff[wf.Payload.For] {
 			return 0, errors.New("called off")
 		}
+		return 0, nil
+	})
+	reminds := func(wf *oneeffect.Workflow[rental]) (int, error) {
+		s.tryText(wf, id, 0)
+		wf.Sleep("reply", 20*second)
+		return 0, errors.New("called off")
+	}
+	oneeffect.HandleWorkflow(w, reminderType, reminds, oneeffect.WithExclusive(func(rental) string { return visitsQueue }))
+	oneeffect.HandleWorkflow(w, recalledType, reminds)
+	oneeffect.HandleWorkflow(w, recallType, func(wf *oneeffect.Workflow[rental]) (int, error) {
+		oneeffect.RunChildren[struct{}](wf, "recall", []oneeffect.Child{{Name: "patient", Type: recalledType, Payload: wf.Payload}})
 		return 0, nil
 	})
 	s.runConsumer(r, w, nil)
@@ -190,6 +210,10 @@ func (s *simulation) checkVisits() {
 		}
 		s.expect(checkOnce, texts <= 1, "%s has sent %d texts", task, texts)
 		switch last, payments := versions[len(versions)-1], s.effectCount(task); {
+		case last.TaskType == recallType: // it has ended, so its child has given it an error
+		case last.TaskType != visitType:
+			final := last.Failure == nil || last.Failure.Reason != message.WorkflowFailed || last.Failure.Outcome == "compensated"
+			s.expect(checkOnlyTried, final, "%s is %s with the effect %s after only a TryStep", task, last.Status, last.effect)
 		case last.Status == "COMPLETED":
 			s.expect(checkOnce, payments == 1, "%s has completed with %d charges and refunds", task, payments)
 		case last.Status == "FAILED" && last.Starts < workersvc.Defaults().MaxAttempts:

@@ -19,6 +19,7 @@ type vendorStep struct {
 	name            string
 	idempotent      bool
 	atLeastOnce     bool          // the step is not idempotent, and may repeat its effect
+	waits           bool          // the step is not idempotent, and declares RetryIfNotApplied
 	polled          bool          // the downstream responds with 202 and an operation to poll
 	retried         bool          // the handler repeats a failed request, as an SDK does
 	items           int           // how many requests one call of the step makes, each with its own effect
@@ -166,7 +167,7 @@ func (s vendorStep) yaml(indent, after string) string {
 	if s.idempotent {
 		fields = append(fields, fmt.Sprintf("idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", s.keyWindow()))
 	} else {
-		fields = append(fields, fmt.Sprintf("idempotency: { honoured: false, atLeastOnce: %t }", s.atLeastOnce))
+		fields = append(fields, fmt.Sprintf("idempotency: { honoured: false, atLeastOnce: %t, retryIfNotApplied: %t }", s.atLeastOnce, s.waits))
 	}
 	if s.checked() {
 		fields = append(fields, "health: "+s.url()+"health")
@@ -252,6 +253,9 @@ func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idempotency, options []oneeffect.Option) {
 	if s.timeout > 0 {
 		options = append(options, oneeffect.WithTimeout(s.timeout))
+	}
+	if s.waits {
+		options = append(options, oneeffect.RetryIfNotApplied())
 	}
 	if s.lookup {
 		options = append(options, oneeffect.WithLookup(lookupOf(s, item)))

@@ -88,8 +88,8 @@ func (i *inspection) checkAtMostOnceCall(c *call, s *claimSeen, excused bool) {
 		i.violate("W1", "%s makes non-idempotent call %d of %s for %s", c.client, s.calls[id], id, c.For)
 	}
 	// Do not count a request that was rejected before it was applied: the worker's HTTP client lets a handler repeat
-	// it.
-	if c.refused && c.step.retried {
+	// it, and so does RetryIfNotApplied.
+	if c.refused {
 		s.calls[id]--
 	}
 }

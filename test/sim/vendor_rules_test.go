@@ -23,9 +23,15 @@ func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorRe
 	context.AfterFunc(r.Context(), ended)
 	op := control.Op{Service: "downstream", Operation: "call", Entity: step.name, Client: r.RemoteAddr, Key: request.For}
 	before := v.hub.Before(r.Context(), op)
+	if step == billStep && before.Status == http.StatusConflict { // a fault would contradict the effect of gatewayRepeats
+		before.Status = http.StatusBadRequest
+	}
 	response := v.respond(r, request, sent, before)
+	if step.waits && (response.status == http.StatusTooManyRequests || response.status == http.StatusUnauthorized) {
+		refused()
+	}
 	if before.Kind != control.Proceed {
-		if response.status == http.StatusConflict {
+		if response.status == http.StatusConflict && step.retried {
 			refused()
 		}
 		return response

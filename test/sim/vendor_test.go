@@ -54,6 +54,8 @@ const (
 	storesFailure  behaviour = "vendor: applies and stores a 500"
 	storesDecline  behaviour = "vendor: stores a 402"
 	operationFails behaviour = "vendor: the operation fails"
+	conflicts      behaviour = "vendor: rejects with a 409"
+	gatewayRepeats behaviour = "gateway: passes on the 409 for its own repeat"
 )
 
 // A simulation never scripts these responses. The fake downstream gives them when an idempotency key repeats, or during
@@ -411,6 +413,11 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 	case gatewayTimesOut:
 		store(apply(), 0)
 		response = vendorResponse{status: http.StatusGatewayTimeout, gateway: downstream.GatewayJSONError}
+	case gatewayRepeats:
+		store(apply(), next.Takes)
+		fallthrough
+	case conflicts:
+		response.status = http.StatusConflict
 	case failsBefore:
 		response.status = http.StatusInternalServerError
 	case storesDecline:

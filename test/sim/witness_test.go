@@ -155,7 +155,7 @@ type call struct {
 	step  vendorStep
 	ended time.Time // when the worker stopped waiting for the response; zero if it never did
 
-	refused bool // the request was rejected with 409 before it was applied
+	refused bool // the request was not applied, and its step may repeat it
 }
 
 // witness records Cosmos DB writes and downstream calls where they arrive, so that the checks need not trust what
@@ -291,7 +291,7 @@ func (w *witness) claimOfTask(task string) string {
 }
 
 // called records a downstream call, and returns two functions. Call the first when the worker stops waiting for the
-// response, and the second if the call is rejected with 409.
+// response, and the second if call.refused applies.
 func (w *witness) called(c call) (ended, refused func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

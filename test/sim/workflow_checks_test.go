@@ -132,6 +132,7 @@ func (r *workflowRecord) checkRejection(n, rev int) {
 		}
 	}
 	final := slices.Contains(responses, forbids) || slices.Contains(responses, rulesOut) || slices.Contains(responses, storesDecline)
+	final = final || slices.Contains(responses, conflicts) && len(responses) > 1
 	doubted := (slices.Contains(responses, breaksBefore) || slices.Contains(responses, failsBefore)) && !r.operator.asserted[effectID(r.id, s.name, n)]
 	r.expect(checkRejected, final && !doubted && (!r.everApplied(s, n) || rev < r.report(r.id).repairs), "%s sees step %d rejected after %q", r.id, n, responses)
 }
