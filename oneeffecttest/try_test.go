@@ -104,13 +104,12 @@ func TestTryStep_CrashTestCatchesMistakes(t *testing.T) {
 		"hides its error": {reminds(func(ctx context.Context, t task) error { _ = sendText(ctx, t); return nil }, goesOn), "call/lost_request", "effects"},
 		"refunds twice": {scenarioOf(register(func(wf *flow) (string, error) {
 			charge(wf)
-			wf.Compensate("undo", idempotent, withoutResult(postTo("refunds")))
 			if oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied {
 				return "", nil
 			}
-			_, _ = oneeffect.RunStep(wf, "refund", idempotent, postTo("refunds"))
+			_, _ = oneeffect.RunStep(wf, "pay-back", idempotent, postTo("refund"))
 			return "", errors.New("the patient cannot be reached")
-		}), nil), "call/429_before", "refunds & 2 effects"},
+		}), nil), "call/429_before", "refund & 2 effects"},
 		"skips the refund": {scenarioOf(register(func(wf *flow) (string, error) {
 			sent := oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied
 			if _, _ = oneeffect.RunStep(wf, "book", idempotent, postTo("bookings")); sent {
@@ -121,7 +120,7 @@ func TestTryStep_CrashTestCatchesMistakes(t *testing.T) {
 		"refunds twice without HTTP": {crashTest{scenario: func(*testing.T) Scenario {
 			var refunds atomic.Int32
 			return Scenario{Type: "t", Payload: "a", Effects: func() int { return int(refunds.Load()) }, Register: register(func(wf *flow) (string, error) {
-				sent := oneeffect.TryStep(wf, "remind", sendText) == oneeffect.EffectApplied
+				sent := oneeffect.TryStep(wf, "remind", func(context.Context, task) error { return nil }) == oneeffect.EffectApplied
 				return oneeffect.RunStep(wf, "refund", oneeffect.AtMostOnce(), func(context.Context, task) (string, error) {
 					if refunds.Add(1); !sent {
 						refunds.Add(1)
@@ -129,7 +128,7 @@ func TestTryStep_CrashTestCatchesMistakes(t *testing.T) {
 					return "", nil
 				})
 			})}
-		}}, "call/429_before", "2 effects"},
+		}}, "replace/crash", "2 effects"},
 		"panics on the other path": {reminds(sendText, func(_ *flow, effect oneeffect.Effect) error {
 			if effect != oneeffect.EffectApplied {
 				panic("untested")

@@ -146,7 +146,7 @@ var rows = []row{
 		deploy("charge -refund reserve ."), placed, follow(UndoneByHand, Cancel, byHand("release")),
 	}, cancelled, "charge reserve refund release"},
 	{"compensation of an exclusive child", onQueue, story{
-		exclusiveChildren, deploy("*items -refund .", "pack"), placed, follow(UndoneByHand, Cancel, byHand("unpack")),
+		event(exclusiveChildren), deploy("*items -refund .", "pack"), placed, follow(UndoneByHand, Cancel, byHand("unpack")),
 	}, cancelled, "pack unpack"},
 	{"compensation of a resolved step", onBoth, story{
 		deploy("!charge -refund ."), step("charge", losesResponse), placed, follow(InDoubt, Check), follow(EffectFound, Resolve), follow(UndoChecked, Discard),

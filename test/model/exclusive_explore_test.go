@@ -435,7 +435,7 @@ func (s *keyMove) accessClaim(w *keyWorker, fault keyFault) keyResponse {
 		return keyResponse{err: message.ErrConflict}
 	}
 	if w.asserted && !w.acquired { // the operator answers for the pending step
-		t.doubtful, t.changed = false, r.version.EffectIfNotApplied() == journal.EffectPartial
+		t.doubtful, t.changed = false, r.version.EffectIfNotApplied() == journal.EffectPartial && !r.version.hasOnlyTried()
 	}
 	if t.claim != nil && t.claim.HasRead() && !r.version.HasRead() && !r.version.Finished() {
 		s.require(w.repair && w.replay && !w.acquired, restartUnasked)

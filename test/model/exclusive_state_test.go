@@ -68,7 +68,7 @@ func (x *keySearch) version(c claim.Claim) *claimVersion {
 		key += flags(c.ProvenRun < 0 && (x.repairs || x.restarts), "unproven") + flags(c.Workflow != nil && c.Workflow.Replayed, "replayed")
 		if c.Workflow != nil {
 			key += fmt.Sprint(", entries ", len(c.Workflow.Entries)) + flags(c.Rounds.Payload != "", "continued") + flags(c.Rounds.Ended > 0, "a later round")
-			key += flags(c.Workflow.Undoing != "", "undoing")
+			key += flags(c.Workflow.Undoing != "", "undoing") + flags(c.OnlyTried(), "only tried")
 		}
 	}
 	key += flags(c.Pending.Accepted != nil, "accepted") + flags(c.Erasure != nil, "erased") + flags(len(c.Labels) > 0, "labelled") + flags(c.Cancellation != nil && c.Cancellation.IdleSeconds > 0, "idle")

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"testing"
 
 	"oneeffect/internal/core/claim"
@@ -32,7 +33,13 @@ func tryOutcome(fault keyFault) handler.Kind {
 // rejectedAfterTry reports whether the downstream has rejected a task that has only tried. That must need no operator.
 func (t rivalState) rejectedAfterTry() bool {
 	c := t.claim
-	return c.Failure != nil && c.Failure.Reason == message.DownstreamRejected && c.effect == journal.EffectPartial && !t.changed
+	return c.Failure != nil && c.Failure.Reason == message.DownstreamRejected && c.effect == journal.EffectPartial && c.hasOnlyTried()
+}
+
+// hasOnlyTried reports whether stepTry is the only applied step. If an operator has resolved it, it is an ordinary step.
+func (v *claimVersion) hasOnlyTried() bool {
+	w := v.Workflow
+	return w != nil && len(w.Entries) > 0 && w.Entries[0].IsTry() && !slices.ContainsFunc(w.Entries[1:], journal.Entry.Applied)
 }
 
 // failsAs alters the effect of a failed claim.
