@@ -38,6 +38,11 @@ var outcomeMutants = []mutant{
 		"core/worker.TestConflict_SecondRemovesOnlyTheDoubtOfTheFirst",
 	},
 	{
+		"W20", "a 429 fails a call that declares that it waits", "core/journal/decide.go",
+		` && !step.Waits(o) {`, ` {`,
+		"core/worker.TestRetryIfNotApplied_RepeatsOnlyAWait",
+	},
+	{
 		"W20", "an unknown outcome is retried as not applied", "core/handler/handler.go",
 		`s.RetryIfNotApplied && o.Kind == NotApplied &&`, `s.RetryIfNotApplied &&`,
 		"../test/library.TestRetryIfNotApplied_DoubtIsFinal",

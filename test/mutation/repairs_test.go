@@ -59,7 +59,7 @@ var repairMutants = []mutant{
 	},
 	{
 		"C35", "an erase cancels a half-done task", "core/claim/erase.go",
-		`case c.HalfDone() && !c.CancelRequested:`, `case false:`,
+		`case c.HalfDone() && !c.CancelRequested && !c.FailedAfterTries():`, `case false:`,
 		"core/claim.TestErase_RejectsAHalfDoneTask",
 	},
 	{

@@ -165,7 +165,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W1", "a non-idempotent call is repeated after a failure", "core/journal/decide.go",
-		`if o.Cause != handler.NotSent {`, `if false {`,
+		`if o.Cause != handler.NotSent && !step.Waits(o) {`, `if false {`,
 		"core/worker.TestAtMostOnce_FirstFailureIsFinal",
 	},
 	{
