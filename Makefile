@@ -14,10 +14,10 @@ GOLANGCI_LINT_VERSION := v2.15.0
 
 # The concurrent code of the services and the library. The gate runs its tests with the race detector, and make check-all runs the others.
 CONCURRENT := . ./client ./outbox ./internal/core/... ./internal/azure/... ./internal/fleet/... ./internal/call/httpcall ./internal/call/yamlhandler ./internal/orchestrator \
-	./internal/operate/api ./internal/operate/auth ./internal/operate/dashboard ./internal/operate/operator ./internal/queue/decoder ./internal/service \
-	$(addprefix ./internal/service/,consolesvc constraints devtool embedded/... orchestratorsvc process projectorsvc telemetry workersvc)
+	./internal/ui/api ./internal/ui/auth ./internal/ui/dashboard ./internal/tasks/queues ./internal/decode/decoder ./internal/wiring \
+	$(addprefix ./internal/wiring/,consolesvc constraints devtool embedded/... orchestratorsvc process projectorsvc telemetry workersvc)
 # These packages start no goroutines of their own, so the race detector would only slow them down.
-SEQUENTIAL := ./docs ./examples/checkout ./examples/signup ./internal ./internal/service/constraints ./test/model ./test/mutation
+SEQUENTIAL := ./docs ./examples/checkout ./examples/signup ./internal ./internal/wiring/constraints ./test/model ./test/mutation
 
 # The tests, the compiler and the linter allocate much and retain little, so rarer collections save CPU time.
 LESS_GC := GOGC=400
@@ -49,7 +49,7 @@ demo: build ## kill a worker after its call and show the recovery (KEEP=1 leaves
 
 test: ## run the tests, except the long ones of test/long.txt
 	$(GO_TEST) -p=4 -timeout=15m $(SKIP_LONG) ./...
-	$(GO_TEST) -tags=oneeffect_noexporters -run=TestNoExporters ./internal/service/telemetry
+	$(GO_TEST) -tags=oneeffect_noexporters -run=TestNoExporters ./internal/wiring/telemetry
 	@$(MAKE) --no-print-directory test-sql
 
 lint: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) ## run golangci-lint, which includes go vet, in every module

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
-	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // Ref identifies a task of an existing queue, such as Ref{Key: "1042", MessageType: "order.placed"}. [Worker.Start]
@@ -21,8 +23,16 @@ type Ref struct {
 	MessageType string
 }
 
-func (r Ref) address() operator.Address {
-	return operator.Address{Key: r.Key, MessageType: r.MessageType}
+func (r Ref) address() tasks.Ref {
+	return tasks.Ref{Key: r.Key, MessageType: r.MessageType}
+}
+
+// markRejected also wraps rejected in an error that a retry cannot fix.
+func markRejected(rejected, err error) error {
+	if tasks.IsFinal(err) {
+		return fmt.Errorf("%w: %w", rejected, err)
+	}
+	return err
 }
 
 var (
@@ -31,7 +41,7 @@ var (
 	ErrCancelRejected = errors.New("cancel rejected")
 	// ErrTaskCompleted is wrapped, together with [ErrCancelRejected] or [ErrSignalRejected], if the cancel or signal
 	// came too late. That includes a task that taskctl mark-done has recorded.
-	ErrTaskCompleted = claim.ErrCompleted
+	ErrTaskCompleted = tasks.ErrCompleted
 )
 
 // Cancel stops a task of the worker's existing queue for good, whether it is running, waiting or failed. For the
@@ -62,9 +72,26 @@ var (
 //
 // Cancel also works on a Worker that is not running or has no handlers; see [Worker.Connect].
 func (w *Worker) Cancel(ctx context.Context, task Ref) error {
-	err := w.tasks().Cancel(ctx, task.address())
-	if _, rejected := errors.AsType[operator.CancelError](err); rejected {
-		return fmt.Errorf("%w: %w", ErrCancelRejected, err)
+	return markRejected(ErrCancelRejected, w.tasks().Use(ctx, "cancel", func(source *queues.Source) error {
+		done, err := source.Cancel(ctx, task.address(), tasks.CancelRequest{Early: true})
+		if err == nil {
+			w.logCancelled(ctx, done)
+		}
+		return err
+	}))
+}
+
+func (w *Worker) logCancelled(ctx context.Context, done tasks.Cancellation) {
+	t := done.Task
+	log := w.cfg.baseDeps().Log.With("task", t.ID)
+	if !done.Repeated {
+		log.InfoContext(ctx, "task cancelled", "type", t.Type, "messageType", t.MessageType, "effect", t.Effect)
 	}
-	return err
+	// An early cancel is routine here, so it causes a warning only if its message type is doubtful.
+	if cautions := done.Cautions(time.Now()); len(cautions) > 0 && (t.Effect != "" || done.Warning != "") {
+		log.WarnContext(ctx, "a cancelled task needs a check", "detail", strings.Join(cautions, "; "))
+	}
+	if done.Leftover != nil { // no error, because they cannot run
+		log.WarnContext(ctx, "dead letters of a cancelled task may remain", "err", done.Leftover)
+	}
 }

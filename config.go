@@ -19,9 +19,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/telemetry"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/telemetry"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Config configures a [Worker]. It needs a Service Bus namespace and a Cosmos DB account.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 var (
@@ -16,10 +16,10 @@ var (
 	// are missing or invalid.
 	ErrEraseRejected = errors.New("erase rejected")
 	// ErrTaskUnfinished is wrapped, together with [ErrEraseRejected], if the task is running or waiting.
-	ErrTaskUnfinished = claim.ErrUnfinished
+	ErrTaskUnfinished = tasks.ErrUnfinished
 	// ErrTaskNotFound is wrapped by [Worker.Get], and together with [ErrEraseRejected], if the task has no claim: its
 	// message has not arrived, or its claim has expired. To remove the messages of such a key, cancel it and then erase it.
-	ErrTaskNotFound = operator.ErrNoTask
+	ErrTaskNotFound = tasks.ErrNoTask
 )
 
 // Erase removes the data of a finished or failed task of the worker's existing queue: its payload, results, signals,
@@ -46,7 +46,14 @@ var (
 //
 // Erase also works on a Worker that is not running or has no handlers; see [Worker.Connect].
 func (w *Worker) Erase(ctx context.Context, task Ref) error {
-	return markEraseRejected(w.tasks().Erase(ctx, task.address(), &w.removals))
+	_, err := w.erase(ctx, "Erase", func(source *queues.Source, r tasks.EraseRequest) (tasks.Erasure, error) {
+		done, err := source.Erase(ctx, r, task.address())
+		if err = done.One(err); err != nil {
+			done.Warnings = nil // the repeat that finishes the erase has all of them
+		}
+		return done, err
+	})
+	return err
 }
 
 // EraseAll erases a person's tasks: those of the worker's existing queue that have every one of the labels, such as
@@ -67,24 +74,46 @@ func (w *Worker) Erase(ctx context.Context, task Ref) error {
 //
 // EraseAll also works on a Worker that is not running or has no handlers; see [Worker.Connect].
 func (w *Worker) EraseAll(ctx context.Context, labels map[string]string) (erased int, left []TaskInfo, err error) {
-	all, err := w.tasks().EraseAll(ctx, labels, &w.removals)
+	all, err := w.erase(ctx, "EraseAll", func(source *queues.Source, r tasks.EraseRequest) (tasks.Erasure, error) {
+		return source.EraseAll(ctx, r, labels, false)
+	})
 	if err != nil {
-		return 0, nil, markEraseRejected(err)
+		return 0, nil, err
 	}
-	for _, task := range all.Left {
-		info := infoOfTask(workersvc.Task{Stored: task.Stored})
-		info.Warnings = append(info.Warnings, "not erased: "+task.Cause.Error())
+	for _, l := range all.Left {
+		info := infoOf(l.Task)
+		info.Warnings = append(info.Warnings, "not erased: "+l.Cause.Error())
 		left = append(left, info)
 	}
 	return len(all.Erased), left, nil
 }
 
-func markEraseRejected(err error) error {
-	if errors.Is(err, claim.ErrHalfDone) {
+// erase makes the request of the given method, and logs its result.
+func (w *Worker) erase(ctx context.Context, method string, act func(*queues.Source, tasks.EraseRequest) (tasks.Erasure, error)) (done tasks.Erasure, _ error) {
+	log := w.cfg.baseDeps().Log
+	request := tasks.EraseRequest{Reason: "the application called Worker." + method, OnProgress: func(peeked int) {
+		log.InfoContext(ctx, "searching for the messages of an erased task", "peeked", peeked)
+	}}
+	err := w.tasks().Use(ctx, workersvc.Erase, func(source *queues.Source) (err error) {
+		source.Removals, source.Warn = &w.removals, func(text string) { log.WarnContext(ctx, "an erase needs a check", "detail", text) }
+		done, err = act(source, request)
+		return err
+	})
+	remains := log
+	if len(done.Erased) == 1 {
+		remains = log.With("task", done.Erased[0].Task.ID)
+	}
+	for _, warning := range done.Warnings { // also after an error, because a repeat cannot derive all of them again
+		remains.WarnContext(ctx, "data of an erased task may remain", "detail", warning)
+	}
+	if errors.Is(err, tasks.ErrHalfDone) {
 		err = fmt.Errorf("%w; Worker.Cancel cancels it", err)
 	}
-	if _, rejected := errors.AsType[operator.EraseError](err); rejected {
-		return fmt.Errorf("%w: %w", ErrEraseRejected, err)
+	if err != nil {
+		return done, markRejected(ErrEraseRejected, err)
 	}
-	return err
+	for _, e := range done.Erased {
+		log.InfoContext(ctx, "task erased", "task", e.Task.ID, "type", e.Task.Type, "effect", e.Task.Effect)
+	}
+	return done, nil
 }

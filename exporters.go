@@ -5,8 +5,8 @@ import (
 	"context"
 	"os"
 
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/telemetry"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/telemetry"
 )
 
 // processExporters holds the providers that the OTEL_ variables configure. Workers share them, because two would

@@ -5,8 +5,9 @@ import (
 	"encoding/json"
 	"time"
 
-	"oneeffect/internal/core/claim"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Status is the state of a task, as taskctl list shows it.
@@ -97,47 +98,34 @@ type TaskFailure struct {
 // and opens no Service Bus connection. It also works on a Worker that is not running or has no handlers; see
 // [Worker.Connect].
 func (w *Worker) Get(ctx context.Context, task Ref) (TaskInfo, error) {
-	stored, err := w.tasks().Read(ctx, task.address())
-	if err != nil {
-		return TaskInfo{}, err
-	}
-	return infoOfTask(stored), nil
-}
-
-func infoOfTask(stored workersvc.Task) TaskInfo {
-	info := infoOf(&stored.Claim)
-	info.UpdatedAt = stored.UpdatedAt
-	if h := stored.Holder; h != nil {
-		info.Waiting.Description = claim.DescribeExclusionWait(h.Claim)
-		if h.Consumer == "" && h.Key != "" {
-			info.Waiting.Holder = Ref{Key: h.Key, MessageType: h.MessageType}
+	var info TaskInfo
+	err := w.tasks().Use(ctx, workersvc.Read, func(source *queues.Source) error {
+		t, err := source.Find(ctx, task.address(), tasks.Alone)
+		if err == nil {
+			info = infoOf(t)
 		}
-	}
-	return info
+		return err
+	})
+	return info, err
 }
 
-func infoOf(c *claim.Claim) TaskInfo {
+func infoOf(t tasks.Task) TaskInfo {
 	info := TaskInfo{
-		ID: c.ID, Type: c.TaskType, Labels: c.Labels, Progress: c.ProgressJSON(),
-		Status: Status(c.Status.Name()), Effect: Effect(c.ReportedEffect()), AppliedSteps: c.AppliedSteps(), Warnings: c.Warnings(),
-		Erased: c.Erasure != nil, DoneElsewhere: c.DoneElsewhere(),
+		ID: t.ID, Type: t.Type, Labels: t.Labels, UpdatedAt: t.Stored.UpdatedAt, Status: Status(t.Status), Effect: Effect(t.Effect),
+		Result: json.RawMessage(t.StoredValue()), AppliedSteps: t.AppliedSteps(), Progress: json.RawMessage(t.Progress), Warnings: t.StoredWarnings(),
+		Erased: t.Erasure != nil, DoneElsewhere: t.DoneElsewhere,
 	}
-	if o := c.Origin; o != nil && c.Erasure == nil {
-		info.Ref = Ref{Key: o.Key, MessageType: o.Type}
+	if t.Erasure == nil {
+		info.Ref = Ref{Key: t.Key, MessageType: t.MessageType}
 	}
-	if c.Result != nil {
-		info.Result = json.RawMessage(c.Result.Value)
-	}
-	if f := c.ReportedFailure(); f != nil {
+	if f := t.ReportedFailure(); f != nil {
 		info.Failure = &TaskFailure{Reason: f.Reason, Description: f.Description}
 	}
-	if w := c.WaitingFor(); w != nil {
-		info.Waiting = &TaskWait{Reason: w.Reason, Description: w.Description, Until: c.WaitsUntil()}
-		if c.Workflow != nil {
-			info.Waiting.Signals = c.Workflow.Wait.Names()
+	if w := t.StoredWait(); w != nil {
+		info.Waiting = &TaskWait{Reason: w.Reason, Description: w.Description, Until: w.Until, Signals: t.StoredSignals()}
+		if h := t.Family.Holder; h != nil && h.Consumer == "" && h.Key != "" {
+			info.Waiting.Holder = Ref{Key: h.Key, MessageType: h.MessageType}
 		}
-	} else if run := c.QueuedRun(); run != nil {
-		info.Waiting = &TaskWait{Reason: run.Reason, Description: run.Description}
 	}
 	return info
 }

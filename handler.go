@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/shape"
+	"oneeffect/internal/decode/content"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/content"
 )
 
 // registration collects the user's functions and options for one task type, and builds the handler.Handler that the

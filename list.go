@@ -7,9 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks"
 )
 
 // TaskFilter selects tasks for [Worker.List]. A task must match every field that is set, so the zero value selects all.
@@ -41,8 +39,8 @@ var errStopList = errors.New("the caller has stopped the list")
 // List also works on a Worker that is not running or has no handlers; see [Worker.Connect].
 func (w *Worker) List(ctx context.Context, f TaskFilter) iter.Seq2[TaskInfo, error] {
 	return func(yield func(TaskInfo, error) bool) {
-		err := w.list(ctx, f, func(stored claim.Stored) error {
-			if !yield(infoOfTask(workersvc.Task{Stored: stored}), nil) {
+		err := w.list(ctx, f, func(t tasks.Task) error {
+			if !yield(infoOf(t), nil) {
 				return errStopList
 			}
 			return nil
@@ -53,15 +51,15 @@ func (w *Worker) List(ctx context.Context, f TaskFilter) iter.Seq2[TaskInfo, err
 	}
 }
 
-func (w *Worker) list(ctx context.Context, f TaskFilter, visit func(claim.Stored) error) error {
+func (w *Worker) list(ctx context.Context, f TaskFilter, visit func(tasks.Task) error) error {
 	names := make([]string, len(f.Statuses))
 	for i, status := range f.Statuses {
 		names[i] = string(status)
 	}
-	statuses, err := operator.ParseStatuses(names)
+	statuses, err := tasks.ParseStatuses(names)
 	if err != nil {
 		return err
 	}
-	filter := operator.TaskFilter{Labels: f.Labels, Types: f.Types, Statuses: statuses, Since: f.Since, Until: f.Until}
-	return w.tasks().List(ctx, filter, visit)
+	filter := tasks.Filter{Labels: f.Labels, Types: f.Types, Statuses: statuses, Since: f.Since, Until: f.Until}
+	return w.tasks().Each(ctx, filter, visit)
 }

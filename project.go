@@ -12,8 +12,8 @@ import (
 	"slices"
 
 	"oneeffect/internal/core/receipt"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
 
 	"github.com/go-json-experiment/json/jsontext"
 )

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Signal is a value that is sent to a workflow whose task came from an existing queue.
@@ -49,11 +51,13 @@ func (w *Worker) Signal(ctx context.Context, s Signal) error {
 	if err != nil {
 		return fmt.Errorf("%w: encode the value of signal %q as JSON: %w", ErrSignalRejected, s.Name, err)
 	}
-	to := operator.Address{Key: s.Key, MessageType: s.MessageType}
-	request := operator.SignalRequest{Name: s.Name, Value: value, Key: s.IdempotencyKey, Force: true, MustDecode: true}
-	err = w.tasks().Signal(ctx, to, request)
-	if e, failed := errors.AsType[operator.SignalError](err); failed && !e.Incomplete && !e.Temporary {
-		return fmt.Errorf("%w: %w", ErrSignalRejected, err)
+	request := tasks.SignalRequest{Name: s.Name, Value: value, Key: s.IdempotencyKey, Force: true, MustDecode: true}
+	err = w.tasks().Use(ctx, workersvc.Signal, func(source *queues.Source) error {
+		_, err := source.Signal(ctx, tasks.Ref{Key: s.Key, MessageType: s.MessageType}, request)
+		return err
+	})
+	if errors.Is(err, queues.ErrNoTarget) {
+		return errors.New("a workflow of a subscription is woken through its retry queue: use the workers' -retry-queue, and repeat the signal")
 	}
-	return err
+	return markRejected(ErrSignalRejected, err)
 }

@@ -1,6 +1,6 @@
 package oneeffect
 
-import "oneeffect/internal/service/workersvc"
+import "oneeffect/internal/wiring/workersvc"
 
 // outboxHost is how package sqltx reaches [Worker.attachOutbox]. The alias keeps the embedded field unexported.
 type outboxHost = workersvc.OutboxHost

@@ -1,7 +1,7 @@
 package oneeffect
 
 import (
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // Values of [Config.Format]. Every format except FormatTask selects standalone mode, in

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Start describes a task for [Worker.Start].
@@ -54,13 +55,10 @@ func (w *Worker) Start(ctx context.Context, s Start) (Ref, error) {
 	if err != nil {
 		return Ref{}, fmt.Errorf("%w: encode the payload of task %q as JSON: %w", ErrStartRejected, s.Key, err)
 	}
-	request := operator.StartRequest{Address: operator.Address{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload, Again: s.Again}
+	request := queues.StartRequest{Ref: tasks.Ref{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload, Again: s.Again}
 	started, err := w.tasks().Start(ctx, request)
-	if _, rejected := errors.AsType[operator.StartError](err); rejected {
-		err = fmt.Errorf("%w: %w", ErrStartRejected, err)
-	}
 	if err != nil {
-		return Ref{}, err
+		return Ref{}, markRejected(ErrStartRejected, err)
 	}
 	if started.Warning != "" {
 		w.warnOfStart(ctx, s.Type, started.Warning)
@@ -90,7 +88,7 @@ func (w *Worker) warnOfStart(ctx context.Context, handler, warning string) {
 // Between two reads of the claim, Wait pauses for a quarter of the time that it has waited, and at most two seconds.
 // For a claim under 1 KB, five seconds cost up to 30 request units, and a minute up to 80.
 func (w *Worker) Wait(ctx context.Context, task Ref) (info TaskInfo, err error) {
-	err = w.tasks().Await(ctx, task.address(), func(t workersvc.Task) { info = infoOfTask(t) })
+	err = w.tasks().Await(ctx, task.address(), func(t tasks.Task) { info = infoOf(t) })
 	return info, err
 }
 

@@ -13,10 +13,10 @@ import (
 	"oneeffect/internal/azure/outgoing"
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Worker receives tasks and runs their handlers. Register the handlers from one goroutine,
@@ -37,7 +37,7 @@ type Worker struct {
 	started                              atomic.Bool
 	running                              atomic.Pointer[workersvc.Service]
 	connected                            atomic.Pointer[process.Connections] // set by Connect
-	removals                             operator.Removals                   // shared by concurrent calls of Erase
+	removals                             queues.Removals                     // shared by concurrent calls of Erase
 }
 
 // NewWorker returns a worker with no Go handlers. It does no I/O.

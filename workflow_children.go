@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"reflect"
 
-	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/shape"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // Child is a task that [RunChildren] starts.
@@ -83,7 +83,7 @@ func readChildren[R any](recorded []byte, step string, values bool, results []Ch
 			results[i].Err = &StepError{Step: step, Status: r.Status, Message: r.Description, Body: r.Detail, Effect: child.Effect, recorded: r}
 		case !values:
 		case len(child.Value) == 0:
-			return fmt.Errorf("children[%d] has completed without a result in JSON of at most %d bytes (64 KiB)", i, claim.MaxValue)
+			return fmt.Errorf("children[%d] has completed without a result in JSON of at most %d bytes (64 KiB)", i, tasks.MaxValue)
 		default:
 			if err := into(&results[i].Value)(message.StepResult{Value: child.Value}); err != nil {
 				return fmt.Errorf("children[%d]: %w", i, err)

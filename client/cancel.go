@@ -18,5 +18,5 @@ type CancelResult = wire.CancelResult
 // CancelAll cancels one page of the selected executions. To cancel the rest, call it again with the
 // returned page's Next, until Next is nil.
 func (c *Client) CancelAll(ctx context.Context, selection Cancellation) (CancellationPage, error) {
-	return call[CancellationPage](ctx, c, request{path: "/v1/cancellations", body: selection, retry: true})
+	return call[CancellationPage](ctx, c, request{Path: "/v1/cancellations", Body: selection, Retry: true})
 }

@@ -9,10 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"oneeffect/internal/core/backoff"
-
 	"github.com/go-json-experiment/json"
 	"github.com/tmaxmax/go-sse"
+
+	"oneeffect/internal/core/backoff"
+	"oneeffect/internal/tasks/apiclient"
 )
 
 const (
@@ -46,7 +47,7 @@ func (c *Client) Changes(ctx context.Context) iter.Seq[Change] {
 					return
 				}
 			}
-			if sleep(ctx, reconnectBackoff.Delay(retries)) != nil {
+			if apiclient.Sleep(ctx, reconnectBackoff.Delay(retries)) != nil {
 				return
 			}
 		}
@@ -65,11 +66,11 @@ func (c *Client) stream(ctx context.Context, lastID *string) iter.Seq[Change] {
 		if *lastID != "" {
 			header.Set("Last-Event-ID", *lastID)
 		}
-		req, err := c.newRequest(ctx, request{path: "/live", header: header})
+		req, err := c.conn.NewRequest(ctx, request{Path: "/live", Header: header})
 		if err != nil {
 			return
 		}
-		streaming := c.http
+		streaming := c.conn.HTTP
 		streaming.Timeout = 0
 		resp, err := streaming.Do(req)
 		if err != nil {

@@ -32,7 +32,7 @@ type DeadLetterPage = wire.DeadLetterPage
 
 // ListDeadLetters returns up to limit dead letters, at most 100, starting at a sequence number.
 func (c *Client) ListDeadLetters(ctx context.Context, from int64, limit int) (DeadLetterPage, error) {
-	return call[DeadLetterPage](ctx, c, request{path: fmt.Sprintf("/v1/dead-letters?from=%d&limit=%d", from, limit), retry: true})
+	return call[DeadLetterPage](ctx, c, request{Path: fmt.Sprintf("/v1/dead-letters?from=%d&limit=%d", from, limit), Retry: true})
 }
 
 // AllDeadLetters iterates over the dead letters, starting at a sequence number. It reads one page at a
@@ -51,7 +51,7 @@ func (c *Client) DeadLettersWithKey(ctx context.Context, key string, from int64)
 func (c *Client) deadLetters(ctx context.Context, first string) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		for query := first; query != ""; { // do not stop at an empty page: with a filter, more pages may follow
-			page, err := call[DeadLetterPage](ctx, c, request{path: "/v1/dead-letters?" + query, retry: true})
+			page, err := call[DeadLetterPage](ctx, c, request{Path: "/v1/dead-letters?" + query, Retry: true})
 			_, query, _ = strings.Cut(page.Next, "?")
 			if err != nil {
 				yield(DeadLetter{}, err)
@@ -84,5 +84,5 @@ func (c *Client) bulk(ctx context.Context, verb string, r BulkRequest) (BulkResp
 	if err := wire.CheckFilter(r.Filter); err != nil {
 		return BulkResponse{}, err
 	}
-	return call[BulkResponse](ctx, c, request{path: "/v1/dead-letters/" + verb, body: r, retry: r.DryRun})
+	return call[BulkResponse](ctx, c, request{Path: "/v1/dead-letters/" + verb, Body: r, Retry: r.DryRun})
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"oneeffect/internal/core/wire"
+	"oneeffect/internal/tasks/apiclient"
 )
 
 // Erasure records who has erased an execution's data, and why.
@@ -19,5 +20,5 @@ type Erasure = wire.Erasure
 //
 // After [ErrUnavailable], some data may remain: repeat the call.
 func (c *Client) Erase(ctx context.Context, id, reason string) (Execution, error) {
-	return c.execution(ctx, request{method: http.MethodDelete, path: executionPath(id) + "/data", body: wire.Action{Reason: reason}, retry: true})
+	return c.execution(ctx, request{Method: http.MethodDelete, Path: apiclient.ExecutionPath(id) + "/data", Body: wire.Action{Reason: reason}, Retry: true})
 }

@@ -14,7 +14,7 @@ import (
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/apierror"
+	"oneeffect/internal/tasks/apiclient"
 )
 
 // Status is the state of an execution.
@@ -140,20 +140,20 @@ type Correction = wire.Correction
 type Compensation = wire.Compensation
 
 // BatchResult is the outcome of one submission of a batch.
-type BatchResult = apierror.BatchResult
+type BatchResult = apiclient.BatchResult
 
 // Submit creates an execution, or returns the existing one with the same id or key.
 func (c *Client) Submit(ctx context.Context, s Submission) (Execution, error) {
 	s = s.keyed()
-	header := optionalHeader("Idempotency-Key", s.IdempotencyKey)
+	header := apiclient.OptionalHeader("Idempotency-Key", s.IdempotencyKey)
 	s.IdempotencyKey = ""
-	return c.execution(ctx, request{path: "/v1/executions", body: s, header: header, retry: true})
+	return c.execution(ctx, request{Path: "/v1/executions", Body: s, Header: header, Retry: true})
 }
 
 // SubmitJSON is like [Client.Submit], but takes an encoded request body and leaves its validation to the
 // orchestrator. Without an idempotency key, the request is not retried.
 func (c *Client) SubmitJSON(ctx context.Context, body json.RawMessage, idempotencyKey string) (Execution, error) {
-	return c.execution(ctx, request{path: "/v1/executions", body: body, header: optionalHeader("Idempotency-Key", idempotencyKey), retry: idempotencyKey != ""})
+	return c.execution(ctx, request{Path: "/v1/executions", Body: body, Header: apiclient.OptionalHeader("Idempotency-Key", idempotencyKey), Retry: idempotencyKey != ""})
 }
 
 // SubmitBatch submits up to 1,000 tasks and 4 MiB. Results are in order. Items fail
@@ -166,14 +166,12 @@ func (c *Client) SubmitBatch(ctx context.Context, batch []Submission) ([]BatchRe
 	type response struct {
 		Results []BatchResult `json:"results,omitzero"`
 	}
-	r, err := call[response](ctx, c, request{path: "/v1/batches", body: map[string][]Submission{"executions": items}, retry: true})
+	r, err := call[response](ctx, c, request{Path: "/v1/batches", Body: map[string][]Submission{"executions": items}, Retry: true})
 	if err == nil && len(r.Results) != len(batch) {
 		return nil, errors.New("the response does not have one result per submission")
 	}
 	return r.Results, err
 }
-
-func executionPath(id string) string { return "/v1/executions/" + url.PathEscape(id) }
 
 func (c *Client) execution(ctx context.Context, r request) (e Execution, err error) {
 	resp, err := c.do(ctx, r, &e)
@@ -183,24 +181,24 @@ func (c *Client) execution(ctx context.Context, r request) (e Execution, err err
 
 // Get returns an execution.
 func (c *Client) Get(ctx context.Context, id string) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id), retry: true})
+	return c.execution(ctx, request{Path: apiclient.ExecutionPath(id), Retry: true})
 }
 
 // Timeline returns the history of an execution and the attempts of its claim, as the
 // JSON document of GET /v1/executions/{id}/timeline.
 func (c *Client) Timeline(ctx context.Context, id string) (json.RawMessage, error) {
-	return call[json.RawMessage](ctx, c, request{path: executionPath(id) + "/timeline", retry: true})
+	return call[json.RawMessage](ctx, c, request{Path: apiclient.ExecutionPath(id) + "/timeline", Retry: true})
 }
 
 // Wait long-polls until the execution finishes. A failed execution is not an error: check Status.
 func (c *Client) Wait(ctx context.Context, id string) (Execution, error) {
 	for {
-		e, err := c.execution(ctx, request{path: executionPath(id) + "?wait=30s", retry: true})
+		e, err := c.execution(ctx, request{Path: apiclient.ExecutionPath(id) + "?wait=30s", Retry: true})
 		if err != nil || e.Status != Running {
 			return e, err
 		}
 		// An orchestrator that is shutting down responds immediately, so pause to avoid a busy loop.
-		if err := sleep(ctx, 250*time.Millisecond); err != nil {
+		if err := apiclient.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return e, err
 		}
 	}
@@ -279,7 +277,7 @@ func (c *Client) ListPage(ctx context.Context, o ListOptions) (p Page, err error
 	if o.Limit != 0 {
 		query.Set("limit", strconv.Itoa(o.Limit))
 	}
-	resp, err := c.do(ctx, request{path: "/v1/executions?" + query.Encode(), retry: true}, &p)
+	resp, err := c.do(ctx, request{Path: "/v1/executions?" + query.Encode(), Retry: true}, &p)
 	p.Response = resp
 	return p, err
 }

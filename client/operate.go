@@ -8,6 +8,7 @@ import (
 	"net/url"
 
 	"oneeffect/internal/core/wire"
+	"oneeffect/internal/tasks/apiclient"
 )
 
 // CancelOptions are the options of [Client.Cancel].
@@ -74,19 +75,19 @@ func (c *Client) Cancel(ctx context.Context, id, reason string, options ...Cance
 	if err != nil {
 		return Execution{}, err
 	}
-	return c.execution(ctx, request{path: executionPath(id) + "/cancel", body: wire.Action{Reason: reason}, header: optionalHeader("If-Match", cmp.Or(o.IfMatch, "*")), retry: true})
+	return c.execution(ctx, request{Path: apiclient.ExecutionPath(id) + "/cancel", Body: wire.Action{Reason: reason}, Header: apiclient.OptionalHeader("If-Match", cmp.Or(o.IfMatch, "*")), Retry: true})
 }
 
 // Replay starts a new run of a failed execution.
 func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execution, error) {
-	return c.execution(ctx, o.request(executionPath(id)+"/replay"))
+	return c.execution(ctx, o.request(apiclient.ExecutionPath(id)+"/replay"))
 }
 
 // CheckReplay returns the error that [Client.Replay] would return, and changes nothing. Reason is
 // optional, and the caller needs only the role "read".
 func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) error {
-	r := o.request(executionPath(id) + "/replay/dry-run")
-	r.retry = true
+	r := o.request(apiclient.ExecutionPath(id) + "/replay/dry-run")
+	r.Retry = true
 	_, err := c.execution(ctx, r)
 	return err
 }
@@ -96,7 +97,7 @@ func (o ReplayOptions) request(path string) request {
 	if len(o.Payload) > 0 {
 		body.Payload = o.Payload
 	}
-	return request{path: path, body: body, header: optionalHeader("If-Match", o.IfMatch)}
+	return request{Path: path, Body: body, Header: apiclient.OptionalHeader("If-Match", o.IfMatch)}
 }
 
 // Resolve records that the failed step of an execution was applied, without calling it again. resultRef is the id or
@@ -109,12 +110,12 @@ func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string, opti
 		return Execution{}, err
 	}
 	body := wire.Resolve{Reason: reason, ResultRef: resultRef, Value: o.Value, Step: o.Step, All: o.All, Force: o.Force}
-	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: body})
+	return c.execution(ctx, request{Path: apiclient.ExecutionPath(id) + "/resolve", Body: body})
 }
 
 // Discard removes the dead letter of a failed execution.
 func (c *Client) Discard(ctx context.Context, id, reason string) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id) + "/discard", body: wire.Action{Reason: reason}})
+	return c.execution(ctx, request{Path: apiclient.ExecutionPath(id) + "/discard", Body: wire.Action{Reason: reason}})
 }
 
 // Types lists the task types.
@@ -122,16 +123,16 @@ func (c *Client) Types(ctx context.Context) ([]TaskType, error) {
 	type response struct {
 		Types []TaskType `json:"types,omitzero"`
 	}
-	r, err := call[response](ctx, c, request{path: "/v1/types", retry: true})
+	r, err := call[response](ctx, c, request{Path: "/v1/types", Retry: true})
 	return r.Types, err
 }
 
 // Pause stops workers from starting tasks of a type.
 func (c *Client) Pause(ctx context.Context, taskType, reason string) (TaskType, error) {
-	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/pause", body: wire.Action{Reason: reason}})
+	return call[TaskType](ctx, c, request{Path: "/v1/types/" + url.PathEscape(taskType) + "/pause", Body: wire.Action{Reason: reason}})
 }
 
 // Resume ends a pause.
 func (c *Client) Resume(ctx context.Context, taskType, reason string) (TaskType, error) {
-	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/resume", body: wire.Action{Reason: reason}})
+	return call[TaskType](ctx, c, request{Path: "/v1/types/" + url.PathEscape(taskType) + "/resume", Body: wire.Action{Reason: reason}})
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 
 	"oneeffect/internal/core/wire"
+	"oneeffect/internal/tasks/apiclient"
 )
 
 // Signal is a value for a workflow.
@@ -35,11 +36,11 @@ func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt
 	if err != nil {
 		return SignalReceipt{}, fmt.Errorf("encode signal %q: %w", s.Name, err)
 	}
-	header := optionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text()))
+	header := apiclient.OptionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text()))
 	if s.CheckFields {
 		header.Set(wire.CheckValueHeader, wire.CheckFields)
 	}
 	return call[SignalReceipt](ctx, c, request{
-		path: executionPath(id) + "/signals/" + url.PathEscape(s.Name), body: json.RawMessage(value), header: header, retry: true,
+		Path: apiclient.ExecutionPath(id) + "/signals/" + url.PathEscape(s.Name), Body: json.RawMessage(value), Header: header, Retry: true,
 	})
 }

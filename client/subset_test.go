@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"oneeffect/client"
-	"oneeffect/internal/operate/api"
+	"oneeffect/internal/tasks"
 )
 
 // The client declares Execution and Page separately from the API's response types, so the compiler cannot
 // check that their fields match.
 func TestResponses_HaveOnlyFieldsOfTheAPI(t *testing.T) {
-	wantSubset(t, "Execution", reflect.TypeFor[client.Execution](), reflect.TypeFor[api.View]())
-	wantSubset(t, "Page", reflect.TypeFor[client.Page](), reflect.TypeFor[api.ListPage]())
+	wantSubset(t, "Execution", reflect.TypeFor[client.Execution](), reflect.TypeFor[tasks.Task]())
+	wantSubset(t, "Page", reflect.TypeFor[client.Page](), reflect.TypeFor[tasks.ExecutionPage]())
 }
 
 // neverSet lists the fields of client.Execution that the API never sends. They come from shared types: other responses

@@ -21,5 +21,5 @@ type Unserved = wire.Unserved
 
 // Workers lists the workers that have registered in the last 30 days.
 func (c *Client) Workers(ctx context.Context) (Workers, error) {
-	return call[Workers](ctx, c, request{path: "/v1/workers", retry: true})
+	return call[Workers](ctx, c, request{Path: "/v1/workers", Retry: true})
 }

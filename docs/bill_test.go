@@ -127,7 +127,7 @@ func (in billInputs) deployments() (project, fullStack billedDeployment) {
 		vCPUs := in.number(parameters, passed("cpu"))
 		return billedApp{vCPUs, in.number(parameters, passed("minReplicas")), idle, telemetry, max(1/rate, cpuSeconds(program)/vCPUs)}
 	}
-	const initFiles = "internal/service/devtool/template/"
+	const initFiles = "internal/wiring/devtool/template/"
 	project = billedDeployment{parameters: initFiles + "main.parameters.json.tmpl", task: "init project", taskTelemetry: "init project", containers: []string{"claims"}, entities: 1, sources: 1}
 	project.apps = []billedApp{
 		collector(project.parameters),

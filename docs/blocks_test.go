@@ -20,7 +20,7 @@ import (
 // that test's file, and a string whose presence in the file shows that the test still checks the block.
 var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/reference/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
-	"console": {"docs/reference/taskctl.md": {"internal/taskctl/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/taskctl/cli/examples_test.go", "docs/orchestrator/operating.md"}},
+	"console": {"docs/reference/taskctl.md": {"internal/ui/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/ui/cli/examples_test.go", "docs/orchestrator/operating.md"}},
 	"kusto":   {"docs/reference/tracing.md": {"infra/check/contract_test.go", "kusto"}},
 	"js":      {"docs/reference/console-api.md": {"test/e2e/hosted_test.go", `manualBlock("console-api.md", "js")`}},
 	"nginx":   {"docs/reference/console.md": {"test/e2e/hosted_test.go", `manualBlock("console.md", "nginx")`}},
@@ -193,8 +193,8 @@ func readRepository(t *testing.T) *repository {
 		r.words[filepath.Base(folder)] = append(literals(t, folder), shared...)
 	}
 	for binary, dir := range map[string]string{
-		"taskctl": "internal/taskctl/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "infra/check/otel", "worker": "internal/service/workersvc",
-		"orchestrator": "internal/service/orchestratorsvc", "projector": "internal/service/projectorsvc", "oneeffect": "internal/service/devtool",
+		"taskctl": "internal/ui/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "infra/check/otel", "worker": "internal/wiring/workersvc",
+		"orchestrator": "internal/wiring/orchestratorsvc", "projector": "internal/wiring/projectorsvc", "oneeffect": "internal/wiring/devtool",
 	} {
 		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)
 	}

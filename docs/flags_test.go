@@ -42,14 +42,14 @@ func TestFlags_InPagesExist(t *testing.T) {
 	}
 }
 
-// Every flag that internal/service/constraints mentions must exist, because validation errors and taskctl doctor tell
+// Every flag that internal/wiring/constraints mentions must exist, because validation errors and taskctl doctor tell
 // the operator to change those flags.
 func TestFlags_InValidationMessagesExist(t *testing.T) {
 	defined := definedFlags(t)
 	for _, text := range literals(t, filepath.Join(root, "internal", "service", "constraints")) {
 		for _, name := range flagsIn(text) {
 			if !defined[name] {
-				t.Errorf("internal/service/constraints: %q: no program has the flag -%s", text, name)
+				t.Errorf("internal/wiring/constraints: %q: no program has the flag -%s", text, name)
 			}
 		}
 	}

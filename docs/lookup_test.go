@@ -185,7 +185,7 @@ var limitConstants = map[string]string{
 	"Tasks of a fan-out":                "execution.MaxChildren",
 	"Bodies over 8 KiB in progress (`-max-request-bytes`)": "api.DefaultRequestBytes",
 	"`wait`":                            "api.maxWait",
-	"Waiting requests (`-max-waiters`)": "api.DefaultWaiters",
+	"Waiting requests (`-max-waiters`)": "catalog.DefaultWaiters",
 	"Runs of an execution":              "execution.MaxRuns",
 	"Executions in the list's index":    "api.maxIndexed",
 }

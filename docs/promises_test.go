@@ -198,7 +198,7 @@ func (all tree) page() string {
 }
 
 func rank(pkg string) int {
-	for i, first := range []string{"internal/core/claim", "internal/core/execution", "internal/core/receipt", "internal/message", "internal/core/worker", "internal/orchestrator", "internal/queue/deadletter", "internal/operate/api", "internal/core/projector", "internal/", "cmd/"} {
+	for i, first := range []string{"internal/core/claim", "internal/core/execution", "internal/core/receipt", "internal/message", "internal/core/worker", "internal/orchestrator", "internal/tasks/deadletter", "internal/ui/api", "internal/core/projector", "internal/", "cmd/"} {
 		if strings.HasPrefix(pkg, first) {
 			return i
 		}

@@ -25,65 +25,68 @@ var (
 
 	pattern = []string{"internal/core", "internal/message"}
 	// shipped is the code that a deployed binary may link: all but the emulators, and what embeds them.
-	shipped   = []string{".", "client", "outbox", "internal", "!internal/service/embedded", "!internal/service/devtool"}
+	shipped   = []string{".", "client", "outbox", "internal", "!internal/wiring/embedded", "!internal/wiring/devtool"}
 	embedding = []string{".", "client", "outbox", "sqltx", "internal", "emulator", "examples", "infra"}
+	// frontEnd keeps the stored documents behind package tasks.
+	frontEnd  = []string{"!internal/core/claim", "!internal/core/execution"}
+	noTaskctl = []string{"!internal/ui/cli", "!internal/ui/command", "!internal/ui/taskfile"}
 	public    = []string{".", "client", "outbox", "sqltx"}
 )
 
 // pure lists the state machines and shared types. They import only each other, and do no I/O, logging or tracing.
 var pure = []string{
 	"internal/message", "internal/core", "!internal/core/worker", "!internal/core/projector", "!internal/core/relay", "!internal/core/observe", "!internal/core/schedule",
-	"internal/fleet/fleetrate", "internal/fleet/registry", "internal/queue/content", "internal/queue/amqpvalue", "internal/queue/jq",
-	"internal/operate/diagram",
+	"internal/fleet/fleetrate", "internal/fleet/registry", "internal/decode/content", "internal/decode/amqpvalue", "internal/decode/jq",
 }
 
 // offline lists the packages that may serve HTTP, but send requests only through their interfaces.
-var offline = []string{"internal/core", "internal/orchestrator", "internal/fleet", "internal/queue/deadletter"}
+var offline = []string{"internal/core", "internal/orchestrator", "internal/fleet", "internal/tasks/deadletter"}
 
 var rules = map[string]rule{
-	"internal/message": {why: "message imports nothing from this module"},
-	"internal/core":    {[]string{"internal/message"}, noSystem, "core imports only itself and message"},
-	"internal/fleet":   {pattern, noSystem, "fleet builds on core alone"},
-	"internal/call":    {pure, onlyCommands, "call imports only state machines and shared types"},
-	"internal/queue": {
-		slices.Concat(pattern, []string{"internal/fleet/registry", "!internal/queue/deadletter"}), noSystem,
-		"the readers of a queue build on core, and use neither an adapter nor the dead letters",
-	},
-	"internal/queue/deadletter": {slices.Concat(pattern, []string{"internal/queue/content"}), noSystem, "deadletter builds on core, and uses no adapter"},
+	"internal/message":          {why: "message imports nothing from this module"},
+	"internal/core":             {[]string{"internal/message"}, noSystem, "core imports only itself and message"},
+	"internal/fleet":            {pattern, noSystem, "fleet builds on core alone"},
+	"internal/call":             {pure, onlyCommands, "call imports only state machines and shared types"},
+	"internal/decode":           {slices.Concat(pattern, []string{"internal/fleet/registry"}), noSystem, "the decoders build on core, and use no adapter"},
+	"internal/tasks":            {slices.Concat(pattern, []string{"internal/fleet/registry", "internal/decode"}), noSystem, "tasks builds on core and the decoders, and knows neither an adapter nor a front end"},
+	"internal/tasks/apiclient":  {pure, []string{"flag", "os"}, "the API's connection is part of the public client, and links no service code"},
+	"internal/tasks/deadletter": {slices.Concat(pattern, []string{"internal/decode/content"}), noSystem, "deadletter builds on core, and uses no adapter"},
 	"internal/azure": {
 		slices.Concat(pure, []string{"internal/core/observe", "internal/core/relay", "internal/core/schedule"}), onlyCommands,
 		"an adapter imports state machines, shared types and its SDK, never a service",
 	},
 	"internal/orchestrator": {
-		slices.Concat(pattern, []string{"internal/fleet/registry", "internal/queue/deadletter"}), noSystem,
+		slices.Concat(pattern, []string{"internal/fleet/registry", "internal/tasks", "!internal/tasks/queues"}), noSystem,
 		"the orchestrator builds on core, and uses no adapter",
 	},
-	"internal/operate": {
-		slices.Concat(pattern, []string{"client", "internal/fleet/registry", "internal/queue", "internal/orchestrator"}), noSystem,
-		"operate builds on the orchestrator and on queue, and uses no adapter",
+	"internal/ui": {
+		slices.Concat(pattern, frontEnd, []string{"internal/fleet/registry", "internal/decode", "internal/orchestrator", "internal/tasks"}), noSystem,
+		"a front end parses, calls package tasks and prints: it uses no adapter, and imports neither claim nor execution",
 	},
-	"internal/operate/auth":      {slices.Concat(pattern, []string{"internal/operate/api"}), nil, "auth identifies the caller and passes it to the API, which defines the roles"},
-	"internal/service":           {slices.Concat(shipped, []string{"!internal/taskctl"}), nil, "wiring connects product packages, and imports neither taskctl nor the emulator"},
-	"internal/service/inventory": {pattern, noSystem, "the sample projection builds on core alone"},
-	"internal/service/embedded":  {[]string{"emulator", "internal/service/process"}, nil, "the embedded emulators import no product code, so that the tests of any package can use them"},
-	"internal/service/devtool":   {embedding, nil, "the dev command runs the services on embedded emulators"},
-	"internal/taskctl":           {shipped, onlyCommands, "taskctl never links the emulator, and only cli and command read flags and signals"},
-	"internal/taskctl/cli":       {shipped, nil, "taskctl never links the emulator"},
-	"internal/taskctl/command":   {shipped, nil, "taskctl never links the emulator"},
-	"internal/taskctl/taskfile":  {slices.Concat(pattern, []string{"client", "internal/queue/content"}), noSystem, "taskfile decodes what its caller has opened, and uses no adapter"},
+	"internal/ui/diagram":             {slices.Concat(pure, []string{"internal/tasks"}), noSystem, "diagram only draws a timeline"},
+	"internal/ui/auth":                {slices.Concat(pattern, []string{"internal/ui/api"}), nil, "auth identifies the caller and passes it to the API, which defines the roles"},
+	"internal/wiring":                 {slices.Concat(shipped, []string{"!internal/ui"}), nil, "wiring connects product packages, and imports neither a front end nor the emulator"},
+	"internal/wiring/consolesvc":      {slices.Concat(shipped, noTaskctl), nil, "the console serves the API and the dashboard"},
+	"internal/wiring/orchestratorsvc": {slices.Concat(shipped, noTaskctl), nil, "the orchestrator serves the API and the dashboard"},
+	"internal/wiring/inventory":       {pattern, noSystem, "the sample projection builds on core alone"},
+	"internal/wiring/embedded":        {[]string{"emulator", "internal/wiring/process"}, nil, "the embedded emulators import no product code, so that the tests of any package can use them"},
+	"internal/wiring/devtool":         {embedding, nil, "the dev command runs the services on embedded emulators"},
+	"internal/ui/cli":                 {slices.Concat(shipped, frontEnd), nil, "taskctl never links the emulator, and imports neither claim nor execution"},
+	"internal/ui/command":             {slices.Concat(shipped, frontEnd), nil, "taskctl never links the emulator, and imports neither claim nor execution"},
+	"internal/ui/taskfile":            {slices.Concat(pattern, []string{"client", "internal/decode/content"}), noSystem, "taskfile decodes what its caller has opened, and uses no adapter"},
 
-	".":             {slices.Concat(shipped, []string{"!internal/taskctl", "!internal/service/inventory"}), nil, "the public API links neither the emulator, taskctl nor the sample projection"},
-	"client":        {slices.Concat(pure, []string{"internal/operate/apierror"}), nil, "the API client speaks HTTP and links no service code"},
+	".":             {slices.Concat(shipped, frontEnd, []string{"!internal/ui", "!internal/wiring/inventory"}), nil, "the public API links neither the emulator, another front end nor the sample projection, and imports neither claim nor execution"},
+	"client":        {slices.Concat(pure, []string{"internal/tasks/apiclient"}), nil, "the API client speaks HTTP and links no service code"},
 	"outbox":        {[]string{"internal/azure/outgoing", "internal/azure/containerkeys", "internal/azure/watchdog"}, nil, "the outbox works on the user's own SDK clients, and links no service code"},
-	"sqltx":         {slices.Concat(shipped, []string{"!internal/taskctl", "!internal/service/inventory"}), onlyCommands, "sqltx builds on the public API, and links neither the emulator nor taskctl"},
+	"sqltx":         {slices.Concat(shipped, []string{"!internal/ui", "!internal/wiring/inventory"}), onlyCommands, "sqltx builds on the public API, and links neither the emulator nor taskctl"},
 	"oneeffecttest": {embedding, nil, "the test kit runs the services on embedded emulators"},
 	"examples":      {public, nil, "an example uses only public packages"},
 	"cmd":           {shipped, nil, "a command imports product packages, and neither the emulator nor test code"},
 	"cmd/local":     {[]string{"test/harness"}, nil, "the local command is in the harness"},
-	"cmd/oneeffect": {[]string{"internal/service/devtool"}, nil, "the dev command is in devtool"},
+	"cmd/oneeffect": {[]string{"internal/wiring/devtool"}, nil, "the dev command is in devtool"},
 	"emulator":      {[]string{"measure"}, nil, "the emulator is independent: it imports only its own packages and the libraries listed for it"},
 	"measure":       {why: "measure is shared by both benchmarks and imports neither the product nor the emulator"},
-	"infra":         {slices.Concat(shipped, []string{"!internal/service", "internal/service/constraints", "internal/service/inventory"}), nil, "facts reports the values that infra/check needs, and imports no wiring"},
+	"infra":         {slices.Concat(shipped, []string{"!internal/wiring", "internal/wiring/constraints", "internal/wiring/inventory"}), nil, "facts reports the values that infra/check needs, and imports no wiring"},
 
 	"docs":                 {why: "this package has only tests"},
 	"test":                 {[]string{"!test"}, nil, "a suite has only tests, and a helper in test/support does not depend on the product"},
@@ -108,36 +111,36 @@ var libraries = []struct {
 	by   []string
 	rule string
 }{
-	{azure + "messaging/azservicebus", slices.Concat(sdkUsers, []string{".", "internal/azure", "!internal/azure/cosmos", "internal/service/devtool"}), "only its adapters, the APIs and the command that send, examples, benchmarks and test kits use the Service Bus SDK"},
+	{azure + "messaging/azservicebus", slices.Concat(sdkUsers, []string{".", "internal/azure", "!internal/azure/cosmos", "internal/wiring/devtool"}), "only its adapters, the APIs and the command that send, examples, benchmarks and test kits use the Service Bus SDK"},
 	{"github.com/Azure/go-amqp", []string{"internal/azure/servicebus", "internal/azure/outgoing"}, "only the packages that send handle AMQP, and the emulator has its own codec"},
 	{azure + "data/azcosmos", slices.Concat(sdkUsers, []string{"internal/azure", "!internal/azure/servicebus", "test/evidence/probe"}), "only its adapters, the outbox, examples, probes, benchmarks and test kits use the Cosmos DB SDK"},
-	{azure + "azidentity", []string{"internal/azure", "internal/call/yamlhandler", "internal/service/process", "internal/taskctl/cli"}, "only commands and adapters create credentials"},
-	{azure + "azcore", slices.Concat(sdkUsers, []string{".", "internal/azure", "internal/call/yamlhandler", "internal/service", "!internal/service/inventory", "internal/taskctl/cli", "test/evidence/probe"}), "SDK types stay out of services and state machines"},
+	{azure + "azidentity", []string{"internal/azure", "internal/call/yamlhandler", "internal/wiring/process", "internal/ui/cli"}, "only commands and adapters create credentials"},
+	{azure + "azcore", slices.Concat(sdkUsers, []string{".", "internal/azure", "internal/call/yamlhandler", "internal/wiring", "!internal/wiring/inventory", "internal/ui/cli", "test/evidence/probe"}), "SDK types stay out of services and state machines"},
 
 	{"go.opentelemetry.io/otel", []string{".", "outbox", "sqltx", "internal", "test/harness", "test/bench"}, "the client, the examples and the emulators are not traced"},
-	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"internal/operate/api", "internal/core/projector", "internal/service", "!internal/service/inventory", "internal/call", "test/harness"}, "only packages that serve or send HTTP instrument it"},
+	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"internal/ui/api", "internal/core/projector", "internal/wiring", "!internal/wiring/inventory", "internal/call", "test/harness"}, "only packages that serve or send HTTP instrument it"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"test/fixture/apitest", "test/evidence"}, "no product package validates JSON against a schema"},
 	{"github.com/go-json-experiment/json", []string{".", "client", "oneeffecttest", "cmd", "internal", "emulator", "test"}, "this package does not handle JSON"},
-	{"go.yaml.in/yaml/v4", []string{"internal/taskctl/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
-	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/operate/api", "internal/queue/content", "emulator/servicebus", "internal/taskctl/cli", "internal/taskctl/command", "internal/taskctl/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
+	{"go.yaml.in/yaml/v4", []string{"internal/ui/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
+	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/ui/api", "internal/decode/content", "emulator/servicebus", "internal/ui/cli", "internal/ui/command", "internal/ui/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
 	{"golang.org/x/sync", []string{"internal", "cmd", "examples", "oneeffecttest", "test/harness", "test/bench"}, "this package starts no groups of goroutines"},
-	{"go.opentelemetry.io/otel/sdk", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},
-	{"go.opentelemetry.io/otel/exporters", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},
-	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},
-	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/service/telemetry"}, "only internal/service/telemetry configures telemetry"},
+	{"go.opentelemetry.io/otel/sdk", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
+	{"go.opentelemetry.io/otel/exporters", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
+	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
+	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
 	{"github.com/cloudevents/sdk-go/v2", nil, "the CloudEvents SDK is only a test oracle for our own envelope"},
 	{"go.opentelemetry.io/proto/otlp", nil, "only tests decode exported telemetry"},
 	{"google.golang.org/grpc", nil, "only tests receive exported telemetry"},
 	{"google.golang.org/protobuf", nil, "only tests decode exported telemetry"},
 	{"golang.org/x/net/http", []string{"internal/call/yamlhandler", "internal/call/httpcall"}, "only downstream requests have declared headers and proxies"},
-	{"github.com/itchyny/gojq", []string{"internal/queue/jq"}, "internal/queue/jq sets the limits of every expression"},
+	{"github.com/itchyny/gojq", []string{"internal/decode/jq"}, "internal/decode/jq sets the limits of every expression"},
 	{"github.com/netresearch/go-cron", []string{"internal/core/cron"}, "internal/core/cron adds the rules for daylight saving"},
-	{"github.com/coreos/go-oidc/v3", []string{"internal/operate/auth"}, "only internal/operate/auth validates tokens"},
-	{"github.com/go-jose/go-jose/v4", []string{"internal/operate/auth"}, "only internal/operate/auth validates tokens"},
-	{"golang.org/x/oauth2", []string{"internal/operate/auth", "internal/call/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
-	{"github.com/spf13/cobra", []string{"internal/taskctl/cli", "internal/taskctl/command", "test/drill"}, "only taskctl and the drills have nested subcommands"},
+	{"github.com/coreos/go-oidc/v3", []string{"internal/ui/auth"}, "only internal/ui/auth validates tokens"},
+	{"github.com/go-jose/go-jose/v4", []string{"internal/ui/auth"}, "only internal/ui/auth validates tokens"},
+	{"golang.org/x/oauth2", []string{"internal/ui/auth", "internal/call/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
+	{"github.com/spf13/cobra", []string{"internal/ui/cli", "internal/ui/command", "test/drill"}, "only taskctl and the drills have nested subcommands"},
 	{"github.com/tmaxmax/go-sse", []string{"client"}, "only the API client reads the event stream"},
-	{"golang.org/x/sys/unix", []string{"internal/taskctl/command"}, "only taskctl needs the terminal width"},
+	{"golang.org/x/sys/unix", []string{"internal/ui/command"}, "only taskctl needs the terminal width"},
 	{"github.com/coder/websocket", []string{"emulator/door", "internal/azure/servicebus"}, "they are the two ends of AMQP over WebSocket"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/azure/servicebus"}, "only the emulator's configuration has comments in JSON; internal/azure/servicebus reads it for taskctl doctor"},
 	{"github.com/sosodev/duration", []string{"emulator", "internal/azure/servicebus", "internal/call/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},

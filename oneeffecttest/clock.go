@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/service/embedded/bubble"
+	"oneeffect/internal/wiring/embedded/bubble"
 )
 
 // withClock calls f with a new control.Hub, which has the emulators' clock, event log and fault rules. It uses

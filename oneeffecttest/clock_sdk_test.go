@@ -9,7 +9,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/service/embedded/bubble"
+	"oneeffect/internal/wiring/embedded/bubble"
 	"oneeffect/test/fixture"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/diagram"
+	"oneeffect/internal/ui/diagram"
 )
 
 const maxArrows = 80

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // faultCounter counts the log lines that report an internal error of package jq.

@@ -11,7 +11,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/service/constraints"
+	"oneeffect/internal/wiring/constraints"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // These limits end a health check that ignores its context.

@@ -8,8 +8,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/queue/decoder"
 )
 
 // onExistingQueue reports whether the worker reads an existing queue instead of the orchestrator's task queue. Tasks

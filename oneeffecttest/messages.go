@@ -11,7 +11,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/embedded"
+	"oneeffect/internal/wiring/embedded"
 )
 
 // Message is a message from another system, for a standalone worker or a projection.

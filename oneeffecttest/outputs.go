@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
 
 	"oneeffect/emulator/inprocess"
-	"oneeffect/internal/service/embedded"
+	"oneeffect/internal/wiring/embedded"
 )
 
 // createOutput creates a destination queue, unless a queue or topic of that name exists. It ignores errors,

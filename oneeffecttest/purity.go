@@ -8,8 +8,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // resendDelay is long enough that the hour, day, week and month all differ, which exposes a key that uses the clock.

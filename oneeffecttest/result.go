@@ -7,6 +7,7 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // The values of [Result.Status].
@@ -68,7 +69,7 @@ func resultOf(c claim.Claim) Result {
 	if c.ID == "" {
 		return Result{}
 	}
-	r := Result{Status: string(c.Status), Effect: c.Effect(), Warning: strings.Join(c.Warnings(), "; "), Steps: stepsOf(c), Round: c.Round()}
+	r := Result{Status: string(c.Status), Effect: c.Effect(), Warning: strings.Join(tasks.Task{Stored: &claim.Stored{Claim: c}}.StoredWarnings(), "; "), Steps: stepsOf(c), Round: c.Round()}
 	if c.Status == claim.StatusInProgress {
 		r.Status = Running
 	}

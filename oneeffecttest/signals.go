@@ -10,7 +10,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // Worker returns a worker for code that calls [oneeffect.Worker.Start], Wait, Signal or Cancel, such as an API server or a

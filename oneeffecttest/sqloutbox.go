@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // rowCheck is how often the system checks for unsent rows while it has some, because a row's deletion is no emulator

@@ -10,7 +10,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 const slowCount = 40 * time.Millisecond

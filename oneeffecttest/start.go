@@ -7,7 +7,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // workersID is the id of the item in which workers register.

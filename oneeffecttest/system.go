@@ -20,12 +20,12 @@ import (
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/service/constraints"
-	"oneeffect/internal/service/embedded"
-	"oneeffect/internal/service/embedded/connect"
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/constraints"
+	"oneeffect/internal/wiring/embedded"
+	"oneeffect/internal/wiring/embedded/connect"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // Options describe the system under test.

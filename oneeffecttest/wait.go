@@ -15,7 +15,7 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // The times in a row are those of the processes, because the database's clock does not follow a test's virtual time. A

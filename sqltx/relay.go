@@ -16,7 +16,7 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/backoff"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
 )
 
 const (
@@ -175,9 +175,8 @@ func (r *relay) record(ctx context.Context, first result) (err error) {
 	r.sending -= len(results)
 	var finished []any
 	for _, res := range results {
-		signal, _ := errors.AsType[operator.SignalError](res.err)
 		switch {
-		case signal.TooLate:
+		case errors.Is(res.err, tasks.ErrSignalTooLate):
 			r.logRow(ctx, slog.LevelWarn, "stored signal dropped; its task reads no more signals", res)
 			fallthrough
 		case res.err == nil:

@@ -9,7 +9,8 @@ import (
 	"fmt"
 
 	"oneeffect"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // maxPayload leaves room for a start's key, types and trace context in a message of Service Bus Standard. The tier is
@@ -40,7 +41,7 @@ func (db *DB) Start(ctx context.Context, tx *sql.Tx, s oneeffect.Start) error {
 	if len(payload) > maxPayload {
 		err = fmt.Errorf("the payload has %d bytes, and the limit is %d: store the data elsewhere, and pass a reference", len(payload), maxPayload)
 	}
-	request := operator.StartRequest{Address: operator.Address{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload}
+	request := queues.StartRequest{Ref: tasks.Ref{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload}
 	if err := cmp.Or(db.outbox.invalid, err, request.Check(db.outbox.setup)); err != nil {
 		return fmt.Errorf("%w: start task %.100q: %w", oneeffect.ErrStartRejected, s.Key, err)
 	}
@@ -63,8 +64,8 @@ func (db *DB) Start(ctx context.Context, tx *sql.Tx, s oneeffect.Start) error {
 // without reading another.
 func (db *DB) Signal(ctx context.Context, tx *sql.Tx, s oneeffect.Signal) error {
 	value, err := json.Marshal(s.Value)
-	request := operator.SignalRequest{Name: s.Name, Value: value}
-	if err := cmp.Or(db.outbox.invalid, err, request.Check(db.outbox.setup, operator.Address{Key: s.Key, MessageType: s.MessageType})); err != nil {
+	request := tasks.SignalRequest{Name: s.Name, Value: value}
+	if err := cmp.Or(db.outbox.invalid, err, queues.CheckSignal(request, db.outbox.setup, tasks.Ref{Key: s.Key, MessageType: s.MessageType})); err != nil {
 		return fmt.Errorf("%w: signal task %.100q: %w", oneeffect.ErrSignalRejected, s.Key, err)
 	}
 	id := rand.Text()

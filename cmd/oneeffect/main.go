@@ -11,7 +11,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"oneeffect/internal/service/devtool"
+	"oneeffect/internal/wiring/devtool"
 )
 
 var installedFrom string // the checkout in which "make install" ran; set by the linker

@@ -22,7 +22,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 // asOrchestrator is the environment variable that makes the test binary run main.
@@ -228,7 +228,7 @@ func TestAuth_RequiredOffLoopback(t *testing.T) {
 // is off, a Host header that is not local (421). openapi.json must list all three responses for the operation.
 // The health probes need no token, so only 421 applies to them.
 func TestAuth_ResponsesAreInOpenAPI(t *testing.T) {
-	text, err := os.ReadFile("../../internal/operate/api/openapi.json")
+	text, err := os.ReadFile("../../internal/ui/api/openapi.json")
 	if err != nil {
 		t.Fatal(err)
 	}

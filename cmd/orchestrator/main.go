@@ -3,8 +3,8 @@
 package main
 
 import (
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
 )
 
 func main() { process.Main("orchestrator", orchestratorsvc.Main) }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
 )
 
 // unavailable returns an environment whose Service Bus and Cosmos DB drop every connection.

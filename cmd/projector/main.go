@@ -9,8 +9,8 @@ import (
 	"io"
 	"net"
 
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/projectorsvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/projectorsvc"
 )
 
 func main() { process.Main("projector", run) }

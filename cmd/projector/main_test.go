@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 )
 
 // environment points at a Service Bus and a Cosmos DB that are not running.

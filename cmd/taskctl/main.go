@@ -8,7 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"oneeffect/internal/taskctl/cli"
+	"oneeffect/internal/ui/cli"
 )
 
 func main() {

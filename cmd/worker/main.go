@@ -8,8 +8,8 @@ import (
 	"io"
 	"net"
 
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 func main() {

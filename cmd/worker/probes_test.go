@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 )
 
 func TestWorker_IsLiveButNotReadyWithoutDependencies(t *testing.T) {

@@ -3,7 +3,7 @@
 //
 //	facts                  print the required entities and containers as JSON
 //	facts -horizon FILE    check the JSON settings on standard input and the handlers in FILE
-//	                       against internal/service/constraints; print the constraints that are
+//	                       against internal/wiring/constraints; print the constraints that are
 //	                       violated or cannot be checked
 package main
 
@@ -22,8 +22,8 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
-	"oneeffect/internal/service/constraints"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/constraints"
+	"oneeffect/internal/wiring/inventory"
 )
 
 func main() {

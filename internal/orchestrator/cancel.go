@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // Cancel stops a running execution (E8). It succeeds only after every affected claim records the cancel. If it
@@ -30,7 +31,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
-		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed, which may still take effect: repeat the cancel"}
+		return stored, tasks.Incomplete.New("the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed, which may still take effect: repeat the cancel")
 	}
 	if written && o.publish != nil {
 		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
@@ -131,7 +132,7 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 // finished keeps its status.
 func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Execution, by execution.Operator) error {
 	stored, _, err := o.operate(ctx, child.ExecutionID, o.plainOperation("cancel", execution.Cancel, by, nil))
-	if _, finished := errors.AsType[Rejection](err); finished {
+	if _, finished := errors.AsType[tasks.Error](err); finished {
 		return nil
 	}
 	if err == nil {

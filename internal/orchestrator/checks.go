@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // unrelatedReasons are the dead-letter reasons that concern only the message. The reconciler does not fail the

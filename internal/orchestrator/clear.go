@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 const (

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // A Precondition reports whether a command may change this version of an execution. nil
@@ -48,7 +49,7 @@ type loader func(ctx context.Context, id string) (execution.Stored, error)
 // write has checked that read.
 func (o *Orchestrator) confirmRejection(command func(loader) error) error {
 	err := command(o.Store.LoadLatest)
-	if r, ok := errors.AsType[Rejection](err); ok && (r.Kind == WrongState || r.Kind == StaleVersion) {
+	if r, _ := errors.AsType[tasks.Error](err); r.Kind == tasks.Refused || r.Kind == tasks.Changed {
 		return command(o.Store.LoadPrimary)
 	}
 	return err
@@ -65,10 +66,10 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 			return current, false, nil // a repeated request succeeds, even though its ETag is now outdated
 		}
 		if op.match != nil && !op.match(current.ETag) && !op.match(current.Version()) {
-			return current, false, Rejection{StaleVersion, "the execution has changed: it is " + string(current.Execution.Status) + " now; get it again and use its new ETag"}
+			return current, false, tasks.Changed.New("the execution has changed: it is " + string(current.Execution.Status) + " now; get it again and use its new ETag")
 		}
 		if decision == execution.Refusal {
-			return current, false, wire.FixOf(err).For(Rejection{WrongState, fmt.Sprintf("cannot %s execution %q: %v", op.name, id, err)})
+			return current, false, wire.FixOf(err).For(tasks.Refused.Errorf("cannot %s execution %q: %v", op.name, id, err))
 		}
 		if err != nil || op.dryRun {
 			return current, false, err
@@ -135,29 +136,6 @@ func StoreTime(s execution.Stored) time.Time {
 	}
 	return s.At.UTC()
 }
-
-// A Rejection is the error of a command that was refused for a reason that its caller can act on.
-type Rejection struct {
-	Kind   RejectionKind
-	Detail string // the cause and the fix, written for the caller
-}
-
-func (r Rejection) Error() string { return r.Detail }
-
-// RejectionKind classifies a Rejection.
-type RejectionKind int
-
-// The kinds of Rejection.
-const (
-	InvalidArgument RejectionKind = iota + 1
-	InvalidTask                   // a submission that cannot be executed
-	TaskTooLarge                  // a task is too large for the queue, or a signal for the claim
-	IDReused                      // a different submission has already created an execution with this ID
-	StaleVersion                  // the execution's ETag does not match the caller's Precondition
-	WrongState                    // the execution's state does not allow the command
-	Incomplete                    // partly applied: the caller should repeat the command
-	UnexpectedValue               // a signal's value fails SignalRequest.Check
-)
 
 // BrokerError marks a failure of Service Bus. Unmarked failures are those of Cosmos DB.
 type BrokerError struct{ error }

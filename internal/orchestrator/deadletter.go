@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // DeadLetterSource connects package deadletter to the task queue and its executions.

@@ -13,7 +13,8 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // EraseTimeout limits one call of Erase.
@@ -96,9 +97,9 @@ func (x erasing) task(ctx context.Context, id string, match Precondition) (none 
 	}
 	c, err := x.Claims.Erase(ctx, id, x.record)
 	if errors.Is(err, claim.ErrUnfinished) {
-		return none, Rejection{WrongState, fmt.Sprintf("cannot erase execution %q yet: a worker still holds its task: repeat the erase when its call has ended or its lease has expired", id)}
+		return none, tasks.Refused.Errorf("cannot erase execution %q yet: a worker still holds its task: repeat the erase when its call has ended or its lease has expired", id)
 	} else if errors.Is(err, claim.ErrHalfDone) {
-		return none, Rejection{WrongState, fmt.Sprintf("cannot erase execution %q: its claim is that of another run or task, and %v: resolve that task first", id, claim.ErrHalfDone)}
+		return none, tasks.Refused.Errorf("cannot erase execution %q: its claim is that of another run or task, and %v: resolve that task first", id, claim.ErrHalfDone)
 	} else if ignoreNotFound(err) != nil {
 		return none, err
 	}
@@ -155,7 +156,7 @@ func (x erasing) child(ctx context.Context, e execution.Execution, match Precond
 	case err != nil:
 		return none, err
 	case parent.Execution.Status == execution.Running:
-		return none, Rejection{WrongState, fmt.Sprintf("cannot erase execution %q: its parent %q is RUNNING: cancel that first, or wait until it has finished", e.ID, e.ParentID)}
+		return none, tasks.Refused.Errorf("cannot erase execution %q: its parent %q is RUNNING: cancel that first, or wait until it has finished", e.ID, e.ParentID)
 	}
 	if err := x.finishCancel(ctx, parent); err != nil {
 		return none, err
@@ -213,7 +214,7 @@ func (o *Orchestrator) purge(ctx context.Context, erased []execution.Execution) 
 	} else if e, ok := errors.AsType[deadletter.UnfinishedError](err); ok {
 		cause = fmt.Sprintf("the time ran out after peeking at %d messages, and a repeat continues", e.Peeked)
 	}
-	return nil, Rejection{Incomplete, "the data in Cosmos DB is erased, but messages may remain in Service Bus (" + cause + "): repeat the erase"}
+	return nil, tasks.Incomplete.New("the data in Cosmos DB is erased, but messages may remain in Service Bus (" + cause + "): repeat the erase")
 }
 
 // serialisedQueue makes a removal from the task queue's dead letters wait for the orchestrator's other removals.

@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // CancelHalfDone is like Cancel, but first ends a FAILED execution whose effect is partial or unknown, so that it can be

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // Orchestrator stores executions, sends their tasks and records their results. Package orchestratorsvc sets its

@@ -2,15 +2,14 @@ package orchestrator
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
-	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // decideRepair decides on a replay that replaces the payload (a repair). The worker checks the claim again when
@@ -34,7 +33,7 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	case req.AssertNothingApplied:
 		return execution.Change{}, execution.Refusal, deadletter.ErrAssertedRepair
 	default:
-		if err := r.Repairable(); err != nil {
+		if err := r.Decide().Repairable(); err != nil {
 			return execution.Change{}, execution.Refusal, fmt.Errorf("its payload cannot be replaced: %w", err)
 		}
 	}
@@ -52,39 +51,8 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 func (o *Orchestrator) checkRepaired(e execution.Execution, payload jsontext.Value) (string, error) {
 	request, err := claim.Fingerprint(e.Type, payload)
 	if err != nil {
-		return "", Rejection{InvalidTask, err.Error()}
+		return "", tasks.InvalidTask.Of(err)
 	}
 	e.Payload, e.Repairs = payload, []execution.Repair{{}}
 	return request, sendable(e, runEntry(e.ExecutionID, e.Run+1), o.MaxMessage)
-}
-
-// signalsFrom returns the first run whose signals the workflow may consume. Signals sent before an operator replaced
-// the payload (a repair) are withheld, even if no worker has stored the repair yet. If e is FAILED and can be repaired,
-// the result is the run that a repair would start. c may be nil.
-func signalsFrom(e execution.Execution, c *claim.Claim) int {
-	switch {
-	case c != nil && c.Repairable() != nil:
-		return c.SignalsFrom
-	case e.Status == execution.Failed:
-		return e.Run + 1
-	case len(e.Repairs) > 0:
-		return e.Repairs[len(e.Repairs)-1].Run
-	}
-	return 0
-}
-
-// WithheldSignals returns the names of the signals that must be sent again if a repair replaces, or has replaced,
-// e's payload. The workflow does not get the old ones, because an approval of one payload must not approve another.
-func WithheldSignals(e execution.Execution, c *claim.Claim) (names []string) {
-	if c == nil {
-		return nil
-	}
-	from := signalsFrom(e, c)
-	for _, s := range c.Signals {
-		sentAgain := func(later journal.Signal) bool { return later.Name == s.Name && later.Run >= from }
-		if !slices.Contains(names, s.Name) && !slices.ContainsFunc(c.Signals, sentAgain) {
-			names = append(names, s.Name)
-		}
-	}
-	return names
 }

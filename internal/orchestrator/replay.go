@@ -2,8 +2,6 @@ package orchestrator
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -13,7 +11,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // ReplayOptions are what an operator may add to a replay.
@@ -117,21 +115,13 @@ func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution
 // decideReplay applies the execution's rules and then the claim's, so that the API does
 // not start a run that a worker would reject.
 func decideReplay(r deadletter.Record, by execution.Operator, req ReplayOptions) (execution.Change, execution.Decision, error) {
-	e, c, now := *r.Execution, r.Claim, r.Now
-	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, r.Delay, now)
-	switch {
-	case r.ParentCancelled:
-		return execution.Change{}, execution.Refusal, errors.New(r.WhyParentCancelled())
-	case e.Uncertain() && decision == execution.Refusal:
-		err = atStep(c, err)
-	case decision != execution.Transition:
-	case !req.AssertNothingApplied && c != nil && c.StoredError():
-		return execution.Change{}, execution.Refusal, deadletter.NeedsAssertionAndNewKey(c)
-	case req.NewKey && (c == nil || !c.PermitsNewKey(req.AssertNothingApplied)):
-		return execution.Change{}, execution.Refusal, deadletter.ErrNewKey
-	case !req.AssertNothingApplied && c != nil && c.Replay(now) == claim.ReplayNeedsAssertion:
-		return execution.Change{}, execution.Refusal, atStep(c, execution.NeedsAssertion(c.Failure.Reason))
-	case req.NewKey:
+	change, decision, err := execution.Replay(*r.Execution, by, req.AssertNothingApplied, r.Delay, r.Now)
+	switch refusal := r.Decide().CheckCall(req.AssertNothingApplied, req.NewKey); {
+	case refusal != nil && (r.ParentCancelled || decision == execution.Transition):
+		return execution.Change{}, execution.Refusal, refusal
+	case r.Execution.Uncertain() && decision == execution.Refusal:
+		err = r.AtStep(err)
+	case req.NewKey && decision == execution.Transition:
 		change.Reopened.NewKey = true
 		change.Note.What += ", under a new key"
 	}
@@ -143,7 +133,7 @@ func decideIfNotFound(r deadletter.Record, by execution.Operator, req ReplayOpti
 	if req.AssertNothingApplied || req.NewKey || req.Payload != nil {
 		return execution.Change{}, execution.Refusal, deadletter.ErrIfNotFoundAlone
 	}
-	if err := r.CheckLookup(); err != nil && r.Execution.Status == execution.Failed {
+	if err := r.Decide().CheckLookup(); err != nil && r.Execution.Status == execution.Failed {
 		return execution.Change{}, execution.Refusal, err
 	}
 	change, decision, err := execution.Replay(*r.Execution, by, true, r.Delay, r.Now)
@@ -152,12 +142,4 @@ func decideIfNotFound(r deadletter.Record, by execution.Operator, req ReplayOpti
 		change.Note.What = "replayed, to call again if the lookup finds nothing"
 	}
 	return change, decision, err
-}
-
-// atStep adds the name of the failed step to the error that rejects a replay, if the claim names that step.
-func atStep(c *claim.Claim, refusal error) error {
-	if c == nil || c.StepToResolve() == "" {
-		return refusal
-	}
-	return fmt.Errorf("at step %q, %w", c.StepToResolve(), refusal)
 }

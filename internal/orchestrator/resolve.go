@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // Resolution is the result of Resolve.
@@ -53,7 +54,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 		op.match = func(etag execution.ETag) bool { return etag == r.barred || match(etag) }
 	}
 	stored, written, err := r.operate(ctx, id, op)
-	if _, rejected := errors.AsType[Rejection](err); rejected && r.completed {
+	if _, rejected := errors.AsType[tasks.Error](err); rejected && r.completed {
 		// The claim is now COMPLETED, so the execution must complete even if it has changed meanwhile. The caller's
 		// ETag matched before the claim was written, so retry without checking it.
 		op.match = nil
@@ -146,7 +147,7 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	}
 	c, err := r.Claims.Resolve(ctx, id, r.request)
 	if _, rejected := errors.AsType[claim.ResolveError](err); rejected {
-		return "", wire.FixOf(err).For(Rejection{WrongState, fmt.Sprintf("cannot resolve execution %q: %v", id, err)})
+		return "", wire.FixOf(err).For(tasks.Refused.Errorf("cannot resolve execution %q: %v", id, err))
 	}
 	if err != nil {
 		return "", err
@@ -177,7 +178,7 @@ func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error 
 		Step: resolved.Step, Ref: result.Ref, Value: result.Value, Large: result.Large, By: resolved.By, Reason: resolved.Reason,
 	}}
 	_, err := op.run(ctx, c.ID, nil)
-	if _, rejected := errors.AsType[Rejection](err); rejected {
+	if _, rejected := errors.AsType[tasks.Error](err); rejected {
 		return nil // another operator has acted since the claim was read
 	}
 	return err

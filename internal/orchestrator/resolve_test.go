@@ -9,16 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/api"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/test/fixture/apitest"
 )
 
 const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
@@ -186,7 +185,7 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) {
 				id := prepare(t, env)
 				path := "/v1/executions/" + id + "/resolve"
 				for range 2 {
-					v := apitest.Decode[api.View](t, env.Post(path, chargeFound, http.StatusOK, why), http.StatusOK)
+					v := apitest.Decode[tasks.Task](t, env.Post(path, chargeFound, http.StatusOK, why), http.StatusOK)
 					if v.Status != execution.Failed || v.Effect != journal.EffectPartial || !slices.Equal(v.RemainingSteps, []string{"ship"}) {
 						t.Errorf("%s, effect %s, remaining %q", v.Status, v.Effect, v.RemainingSteps)
 					}

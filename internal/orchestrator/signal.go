@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // SignalRequest is a request to send a signal, which is a named value, to an execution's running workflow.
@@ -35,15 +36,15 @@ type SignalRequest struct {
 func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (r wire.SignalReceipt, err error) {
 	s, err := journal.NewSignal(req.Name, req.Value, req.Key, req.By)
 	if errors.Is(err, journal.ErrSignalTooLarge) {
-		return r, Rejection{TaskTooLarge, err.Error()}
+		return r, tasks.TooLarge.Of(err)
 	} else if err != nil {
-		return r, Rejection{InvalidArgument, err.Error()}
+		return r, tasks.Invalid.Of(err)
 	}
 	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != "", check: req.Check}
 	err = o.confirmRejection(func(load loader) error { return op.run(ctx, load) })
 	Annotate(ctx, op.execution)
 	r = wire.SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: op.signal.At, Repeated: !op.written, Warning: op.warning}
-	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected || !op.written && !op.repeated {
+	if _, rejected := errors.AsType[tasks.Error](err); err == nil || rejected || !op.written && !op.repeated {
 		return r, err
 	}
 	o.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", id), slog.Any("err", err))
@@ -51,7 +52,7 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	if !op.hasKey {
 		advice = "without an Idempotency-Key, a repeat is a second signal, so check the execution first"
 	}
-	return r, Rejection{Incomplete, fmt.Sprintf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)}
+	return r, tasks.Incomplete.Errorf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)
 }
 
 // signalling holds the state of one call of Signal.
@@ -108,7 +109,7 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		}
 		if op.check != nil && !op.written { // Once the signal's outbox entry may have been stored, it is too late to reject the signal's value.
 			if err := op.check(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
-				return Rejection{UnexpectedValue, err.Error()}
+				return tasks.UnexpectedValue.Of(err)
 			}
 		}
 		current.ETag, err = op.Store.Signal(ctx, entry, note)
@@ -150,18 +151,18 @@ func (op *signalling) deliver(ctx context.Context, current execution.Stored, ent
 const signalNotDelivered = "signal delivery failed; the outbox relay will retry"
 
 func cannotSignal(id string, why error) error {
-	return Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, why)}
+	return tasks.Refused.Errorf("cannot signal execution %q: %v", id, why)
 }
 
 // checkRepeat compares s with an earlier signal that has the same idempotency key. It rejects s if the values differ,
 // or if the earlier signal was sent before the payload was repaired. The earlier signal may also be the stored copy of
 // s itself.
 func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signal) error {
-	if e.Status == execution.Running && earlier.Run < min(s.Run, signalsFrom(e, c)) {
-		return Rejection{WrongState, fmt.Sprintf("signal %q with this key was sent before the payload was repaired: if it also applies to the new payload, send it with another key", s.Name)}
+	if e.Status == execution.Running && earlier.Run < min(s.Run, tasks.SignalsFrom(e, c)) {
+		return tasks.Refused.Errorf("signal %q with this key was sent before the payload was repaired: if it also applies to the new payload, send it with another key", s.Name)
 	}
 	if earlier.SameValue(s) {
 		return nil
 	}
-	return Rejection{IDReused, fmt.Sprintf("this Idempotency-Key was used for signal %q with another value: use a new key only if this is a separate signal", s.Name)}
+	return tasks.KeyReused.Errorf("this Idempotency-Key was used for signal %q with another value: use a new key only if this is a separate signal", s.Name)
 }

@@ -12,13 +12,14 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 )
 
 // relaySignal delivers a signal from the outbox. The API request that sent the signal has already returned, so a
 // Rejection is only logged.
 func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	_, err := o.deliverSignal(ctx, current, entry)
-	if _, rejected := errors.AsType[Rejection](err); rejected {
+	if _, rejected := errors.AsType[tasks.Error](err); rejected {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "signal dropped", slog.String("task", entry.ExecutionID), slog.Any("err", err))
 		return nil
 	}
@@ -32,7 +33,7 @@ func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stor
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
 	c, rejection := o.storeSignal(ctx, current.Execution, *entry.Signal)
-	if _, rejected := errors.AsType[Rejection](rejection); rejection != nil && !rejected {
+	if _, rejected := errors.AsType[tasks.Error](rejection); rejection != nil && !rejected {
 		return false, rejection
 	}
 	if c != nil && c.NeedsWakeUp() {

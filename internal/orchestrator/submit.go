@@ -8,13 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"oneeffect/internal/tasks"
 )
 
 // DefaultMaxMessage is the default limit of a task message, in bytes. It leaves room for headers on the Standard tier.
@@ -91,7 +92,7 @@ func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, caus
 	case err != nil:
 		return execution.Stored{Execution: e}, false, errors.Join(cause, err)
 	case !stored.Execution.SameRequest(e):
-		return stored, false, Rejection{IDReused, "this key or executionId was used for another request, whose execution exists: use a new key only if this is a separate task"}
+		return stored, false, tasks.KeyReused.New("this key or executionId was used for another request, whose execution exists: use a new key only if this is a separate task")
 	case errors.Is(cause, message.ErrUnknown) && stored.Execution.CreatedAt.Equal(e.CreatedAt):
 		return stored, true, nil
 	}
@@ -113,7 +114,7 @@ func (req Submission) execution(traceParent string, maxMessage int) (execution.E
 		err = e.Delay(req.RunAt)
 	}
 	if err != nil {
-		return none, nil, Rejection{InvalidTask, err.Error()}
+		return none, nil, tasks.InvalidTask.Of(err)
 	}
 	e.TraceParent, e.History[0].By = traceParent, req.By
 	e.Key, e.KeyFromValues = execution.BusinessKey(req.Key), execution.KeyFromValues(req.Key)
@@ -132,7 +133,7 @@ func (req Submission) execution(traceParent string, maxMessage int) (execution.E
 // sendable rejects a task that Cosmos DB or Service Bus would not accept.
 func sendable(e execution.Execution, entry execution.Entry, maxMessage int) error {
 	if message.TooDeep(e.Payload) {
-		return Rejection{InvalidTask, fmt.Sprintf("the payload is nested more than %d levels deep, which Cosmos DB rejects: flatten it, or store the data elsewhere and send a reference", message.MaxDepth)}
+		return tasks.InvalidTask.Errorf("the payload is nested more than %d levels deep, which Cosmos DB rejects: flatten it, or store the data elsewhere and send a reference", message.MaxDepth)
 	}
 	if len(e.Payload)+maxEnvelope <= maxMessage {
 		return nil
@@ -141,10 +142,10 @@ func sendable(e execution.Execution, entry execution.Entry, maxMessage int) erro
 	// than any real ETag.
 	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64)))
 	if err != nil {
-		return Rejection{InvalidTask, err.Error()}
+		return tasks.InvalidTask.Of(err)
 	}
 	if len(m.Body) > maxMessage {
-		return Rejection{TaskTooLarge, fmt.Sprintf("the task message would have %d bytes, and the limit is %d (-max-message): store the data elsewhere and send a reference", len(m.Body), maxMessage)}
+		return tasks.TooLarge.Errorf("the task message would have %d bytes, and the limit is %d (-max-message): store the data elsewhere and send a reference", len(m.Body), maxMessage)
 	}
 	return nil
 }

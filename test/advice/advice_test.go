@@ -94,7 +94,7 @@ func TestAdvice_EveryKindHasARow(t *testing.T) {
 
 // declaredKinds returns the text of each constant of the types advice.Condition and advice.Action, by name.
 func declaredKinds(t *testing.T) map[string]string {
-	paths, err := filepath.Glob("../../internal/operate/advice/*.go")
+	paths, err := filepath.Glob("../../internal/tasks/advice/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

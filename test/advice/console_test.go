@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"oneeffect/internal/operate/advice"
+	"oneeffect/internal/tasks/advice"
 )
 
 // forms has the id of the form that takes each action.

@@ -5,7 +5,7 @@
 // the advised steps twice: with the commands exactly as taskctl prints them, and with the console's forms. At the
 // end, no dead letter may be left, and each effect must have happened once, even after a resend of the order.
 //
-// A new condition or action in package internal/operate/advice needs a row. To run one:
+// A new condition or action in package internal/tasks/advice needs a row. To run one:
 //
 //	go test ./test/advice -v -run 'TestAdvice_Followed/rejected$/queue/taskctl'
 package advice

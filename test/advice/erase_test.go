@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"oneeffect"
-	"oneeffect/internal/operate/advice"
+	"oneeffect/internal/tasks/advice"
 	"oneeffect/test/support/prose"
 )
 

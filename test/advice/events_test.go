@@ -12,7 +12,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // An event is something that happens to the order, without being advised.

@@ -13,9 +13,10 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/advice"
-	ops "oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/support/prose"
 )
 
@@ -100,7 +101,7 @@ func TestExclusive_WaiterNamesItsHolderAndIsNeverOverdue(t *testing.T) {
 		}
 		o.shows("taskctl find "+orderID, "OutcomeUnknown")
 
-		var view struct{ Holder *ops.Holder }
+		var view struct{ Holder *tasks.Holder }
 		o.Must(json.Unmarshal([]byte(o.request("/v1/task?source=orders&key=8&messageType=order", nil)), &view))
 		if h := view.Holder; h == nil || h.Claim != orderID || h.Key != orderKey || h.MessageType != "order" || h.Status != failed {
 			o.t.Errorf("the console's API returns the holder %#v, want the failed order", h)
@@ -134,11 +135,11 @@ func TestExclusive_HolderOfAnotherConsumerIsFound(t *testing.T) {
 		}
 
 		// A hosted console may not serve the holder's source.
-		hosted := ops.Operator{Records: o.OpenCosmos("hosted").Finder(), Confined: true}
+		hosted := queues.Source{Records: o.OpenCosmos("hosted").Finder(), Confined: true}
 		waiter, err := hosted.Records.Claim(o.Context(), decoder.ClaimID(o.queue, taskTypes[0], otherKey))
 		o.Must(err)
 		h, err := hosted.HolderOf(o.Context(), &waiter.Claim)
-		if want := (ops.Holder{Relative: ops.Relative{Claim: orderID, Status: failed}, Consumer: "orders"}); !reflect.DeepEqual(h, &want) {
+		if want := (tasks.Holder{Relative: tasks.Relative{Claim: orderID, Status: failed}, Consumer: "orders"}); !reflect.DeepEqual(h, &want) {
 			o.t.Errorf("got %#v and %v, want %#v", h, err, want)
 		}
 	})

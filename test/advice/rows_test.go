@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"oneeffect"
-	. "oneeffect/internal/operate/advice"
+	. "oneeffect/internal/tasks/advice"
 )
 
 const completed, cancelled, failed = "COMPLETED", "CANCELLED", "FAILED"

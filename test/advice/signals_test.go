@@ -11,10 +11,10 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/advice"
-	ops "oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture/services"
 	"oneeffect/test/support/prose"
 )
@@ -139,7 +139,7 @@ func TestSignals_EditedResubmitIsAConflict(t *testing.T) {
 func TestSignals_LaterSignalRejectsTheStartOver(t *testing.T) {
 	playing(t, story{exclusive(), deploy("=read charge @withdraw"), step("charge", rejects), placed, fixed}, func(o *operator) {
 		conns := services.Open(o.Fixture, "tool")
-		op := ops.Operator{Source: decoder.Source{Queue: "orders"}, Bus: conns.ServiceBus, Claims: conns.Cosmos.Claims(), Records: conns.Cosmos.Finder(), Timeout: time.Minute}
+		op := queues.Source{From: decoder.Source{Queue: "orders"}, Bus: conns.ServiceBus, Claims: conns.Cosmos.Claims(), Records: conns.Cosmos.Finder(), Timeout: time.Minute}
 		ctx, cancel := context.WithTimeout(o.Context(), time.Minute)
 		defer cancel()
 		letter, err := op.Get(ctx, "1")
@@ -150,7 +150,7 @@ func TestSignals_LaterSignalRejectsTheStartOver(t *testing.T) {
 		if err := letter.RecordRepair(ctx, op.Claims, time.Minute, replay); !prose.Names(errorText(err), "signal") {
 			o.t.Errorf("got %v, want a rejection because of the signal", err)
 		}
-		stored, err := op.Claim(ctx, taskTypes[0], orderKey)
+		stored, err := op.Records.Claim(ctx, letter.ClaimID)
 		if o.Must(err); stored.Claim.Status != claim.StatusFailed || stored.Claim.PendingRepair() != nil {
 			o.t.Errorf("the repair was recorded: %+v", stored.Claim)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/operate/advice"
+	"oneeffect/internal/tasks/advice"
 	"oneeffect/test/support/prose"
 )
 

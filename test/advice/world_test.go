@@ -16,9 +16,9 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/consolesvc"
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/consolesvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

@@ -26,7 +26,7 @@ import (
 	"syscall"
 	"time"
 
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/measure"
 )
 

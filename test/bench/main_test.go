@@ -159,7 +159,7 @@ func TestMistakesInFlagsAreNamed(t *testing.T) {
 }
 
 func TestTemplateGC_IsThatOfANewProject(t *testing.T) {
-	dockerfile, err := os.ReadFile("../../internal/service/devtool/template/Dockerfile.tmpl")
+	dockerfile, err := os.ReadFile("../../internal/wiring/devtool/template/Dockerfile.tmpl")
 	if err != nil {
 		t.Fatal(err)
 	}

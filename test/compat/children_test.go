@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // A release leaves parents whose children have failed or are retrying. The current version cancels one child and

@@ -110,7 +110,8 @@ func routesAndFields(t *testing.T, v version) (all []string) {
 			Schemas map[string]struct{ Properties map[string]json.RawMessage }
 		}
 	}
-	must(t, json.Unmarshal([]byte(v.read(t, "internal/operate/api/openapi.json")), &api))
+	name := v.glob(t, "internal/*/api/openapi.json")[0] // its directory differs between versions
+	must(t, json.Unmarshal([]byte(v.read(t, name)), &api))
 	for path, methods := range api.Paths {
 		for method := range methods {
 			all = append(all, method+" "+path)
@@ -175,7 +176,7 @@ func describe(object types.Object) []string {
 	return all
 }
 
-var wirePackage = regexp.MustCompile(`internal/(\w+/)?(wire|apierror)\.`)
+var wirePackage = regexp.MustCompile(`internal/(\w+/)?(wire|apierror|apiclient)\.`)
 
 // shape formats a type without parameter names.
 func shape(t types.Type) string {

@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/cosmos"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/measure"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 )
 
 func TestProject_UpgradeKeepsItsParameters(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/evidence"
 
 	"github.com/spf13/cobra"

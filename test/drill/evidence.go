@@ -11,9 +11,9 @@ import (
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/preflight"
 	"oneeffect/internal/core/projector"
-	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/service/telemetry"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/inventory"
+	"oneeffect/internal/wiring/telemetry"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"
 

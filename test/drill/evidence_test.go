@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/drill"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"

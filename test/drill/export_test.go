@@ -3,7 +3,7 @@ package drill
 import (
 	"strings"
 
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/azure/preflight"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
 	"oneeffect/test/drill"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"

@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
 
 	"github.com/spf13/cobra"
 )

@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/telemetry"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/telemetry"
 )
 
 // zombie is a worker that is suspended past its lease, and the task that it claimed.

@@ -255,7 +255,7 @@ const contrast = `(() => {
 })()`
 
 // veryMany checks that the page is no larger for a hundred thousand executions than for a hundred.
-// BenchmarkNewest in internal/operate/api measures how fast they are listed.
+// BenchmarkNewest in internal/ui/api measures how fast they are listed.
 func (s *system) veryMany() {
 	// Measure the HTML that the server sends, and not the page in a browser. There, live updates add rows while the
 	// orchestrator is still reading the new executions.

@@ -12,7 +12,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

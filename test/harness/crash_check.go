@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // counted returns the task's outcome. It reads the effects from the downstream, the status changes from the

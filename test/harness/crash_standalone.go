@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
 )
 
 // standaloneRows repeats the worker's crash points on an existing queue, where no events are published. It omits

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // mode is what happens to the process at the crash point.

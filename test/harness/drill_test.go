@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/service/constraints"
+	"oneeffect/internal/wiring/constraints"
 )
 
 func TestScaler_DecidesLikeKEDA(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"go.opentelemetry.io/otel/propagation"
 )

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/inventory"
+	"oneeffect/internal/wiring/process"
 )
 
 // The default listen addresses, which are also taskctl's defaults.

@@ -13,7 +13,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
 	"oneeffect/test/support/prose"
 )

@@ -16,7 +16,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/typestate"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

@@ -10,9 +10,10 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture/services"
 )
 
@@ -157,9 +158,9 @@ func TestCancel_ReachesAFormerClaimThroughItsWorker(t *testing.T) {
 	})
 }
 
-func (r *renewals) operator() *operator.Operator {
+func (r *renewals) operator() *queues.Source {
 	c := services.Open(r.Fixture, "taskctl")
-	return &operator.Operator{Source: decoder.Source{Queue: "in"}, Bus: c.ServiceBus, Claims: c.Cosmos.Claims(), Records: c.Cosmos.Finder(), Timeout: time.Minute}
+	return &queues.Source{From: decoder.Source{Queue: "in"}, Bus: c.ServiceBus, Claims: c.Cosmos.Claims(), Records: c.Cosmos.Finder(), Timeout: time.Minute}
 }
 
 func TestSignal_IsStoredWhileItsTaskIsFailed(t *testing.T) {
@@ -183,7 +184,7 @@ func TestSignal_IsStoredWhileItsTaskIsFailed(t *testing.T) {
 			r.stop()
 			r.stop, down = nil, false
 			op := r.operator()
-			letter := operator.Action{Selection: operator.Selection{IDs: []string{r.claim("").ID}}}
+			letter := tasks.Action{Selection: tasks.Selection{IDs: []string{r.claim("").ID}}}
 			for action := range strings.FieldsSeq(actions) {
 				var err error
 				switch action {
@@ -215,8 +216,8 @@ func TestDiscard_HidesNoWait(t *testing.T) {
 			r.t.Error("the discard of an expired duplicate would be recorded")
 		}
 		r.Must(op.RecordDiscard(r.Context(), &waiting)) // as release 0.4.0 did
-		if tasks, _, err := op.Waiting(r.Context(), 10); err != nil || len(tasks) != 1 {
-			r.t.Errorf("%d tasks are listed as waiting, %v", len(tasks), err)
+		if waiting, _, err := op.Waiting(r.Context(), 10); err != nil || len(waiting) != 1 {
+			r.t.Errorf("%d tasks are listed as waiting, %v", len(waiting), err)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // These tests follow the recipes of docs/reference/changing.md. In each, a charge has been applied without a response

@@ -13,9 +13,9 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/typestate"
-	"oneeffect/internal/operate/advice"
-	"oneeffect/internal/service/consolesvc"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/consolesvc"
 )
 
 // post submits a form of the console's page of a claim.

@@ -15,11 +15,12 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/advice"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/consolesvc"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/consolesvc"
 )
 
 // expectPage checks that the console's page of a key contains each text, or lacks it if it has the prefix "!".
@@ -118,7 +119,7 @@ func TestConsole_OffersTheAssertionOnlyForAnOldParent(t *testing.T) {
 		stored, err := s.conns.Cosmos.Claims().Record(parent).Read(s.Context())
 		s.Must(err)
 		stored.Age = 30 * 24 * time.Hour
-		old := advice.OfClaim(stored, advice.Letters{}, advice.Source{Circumstances: claim.Circumstances{Now: time.Now().Add(stored.Age)}})
+		old := advice.OfClaim(stored, tasks.Letters{}, tasks.Conditions{Circumstances: claim.Circumstances{Now: time.Now().Add(stored.Age)}})
 		if o := old.Offers; old.Advise()[0].Do != advice.Assert || o.Replay || o.Resolve || o.NewKey {
 			t.Errorf("after a month: got %+v and %+v, want only the assertion", old.Advise(), o)
 		}
@@ -135,7 +136,7 @@ func TestOverdue_ADiscardMakesTheParentRecreateAChildsDeadLetter(t *testing.T) {
 		time.Sleep(claim.OverdueAfter + time.Minute)
 		s.expectPage(child, string(advice.DiscardOverdue), "!"+string(advice.Resend), "/find/resolve", "!/message/resolve")
 
-		op := operator.Operator{Source: decoder.Source{Queue: tourQueue}, Bus: s.conns.ServiceBus, Claims: s.conns.Cosmos.Claims(), Records: s.conns.Cosmos.Finder(), Timeout: time.Minute}
+		op := queues.Source{From: decoder.Source{Queue: tourQueue}, Bus: s.conns.ServiceBus, Claims: s.conns.Cosmos.Claims(), Records: s.conns.Cosmos.Finder(), Timeout: time.Minute}
 		overdue, err := op.Overdue(s.Context())
 		if err != nil || len(overdue) != 1 || overdue[0].Claim.ID != child {
 			t.Fatalf("got %+v, %v, want only the child", overdue, err)

@@ -8,7 +8,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/ui/command"
 )
 
 func TestWorker_RejectsACancelOrEraseByAChildsName(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // resolve completes a descendant with the result "h".
@@ -43,7 +43,7 @@ func (d *dynasty) verdict() deadletter.Verdict {
 	letter := d.peek("in", azservicebus.SubQueueDeadLetter)[0]
 	dead := delivery.Dead{Reason: *letter.DeadLetterReason}
 	dead.Properties, dead.OriginalEnqueuedAt = letter.ApplicationProperties, time.Now()
-	m, err := (&operator.Inspector{Claims: d.OpenCosmos("operator").Claims(), Consumer: "in"}).Inspect(d.Context(), dead, time.Now())
+	m, err := (&queues.Inspector{Claims: d.OpenCosmos("operator").Claims(), Consumer: "in"}).Inspect(d.Context(), dead, time.Now())
 	d.Must(err)
 	return m.Verdict
 }

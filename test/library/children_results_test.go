@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/tasks"
 )
 
 func TestChildren_ReplayWithoutResultsPassesTheirLimit(t *testing.T) {
@@ -51,8 +52,8 @@ func TestChildren_StayAppliedUntilTheirLastCompensation(t *testing.T) {
 		}
 		expectApplied := func(want string) {
 			h.t.Helper()
-			if c := (operator.Cancellation{Claim: h.read(parentID)}); fmt.Sprint(c.Applied(), " ", c.Effect()) != want {
-				h.t.Errorf("a cancel would report %v and %s, want %s", c.Applied(), c.Effect(), want)
+			if c := (tasks.Cancellation{Task: tasks.OfClaim(claim.Stored{Claim: h.read(parentID)}, time.Now())}).View(); fmt.Sprint(c.AppliedSteps, " ", c.Effect) != want {
+				h.t.Errorf("a cancel would report %v and %s, want %s", c.AppliedSteps, c.Effect, want)
 			}
 		}
 		h.deploy(releases("x", "refuse", "z"))

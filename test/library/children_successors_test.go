@@ -17,8 +17,9 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/advice"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
 )
 
@@ -111,7 +112,7 @@ func (d *dynasty) call(_ context.Context, t oneeffect.Task[int]) (string, error)
 }
 
 func (d *dynasty) advisesReplay() bool {
-	s := advice.OfClaim(claim.Stored{Claim: d.read(parentID)}, advice.Letters{}, advice.Source{Circumstances: claim.Circumstances{Now: time.Now()}})
+	s := advice.OfClaim(claim.Stored{Claim: d.read(parentID)}, tasks.Letters{}, tasks.Conditions{Circumstances: claim.Circumstances{Now: time.Now()}})
 	return slices.ContainsFunc(s.Advise(), func(s advice.Step) bool { return s.Do == advice.Replay && s.When != advice.Optional })
 }
 

@@ -9,10 +9,10 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/taskctl/cli"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/ui/cli"
+	"oneeffect/internal/ui/command"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/support/prose"
 )

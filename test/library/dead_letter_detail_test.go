@@ -15,7 +15,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/client"
-	"oneeffect/internal/operate/diagram"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/ui/diagram"
 	"oneeffect/oneeffecttest"
 )
 
@@ -70,7 +71,7 @@ func (o *order) wantReceivedKeys(steps ...string) {
 	for _, c := range o.sys.Calls() {
 		received = append(received, c.Header.Get("Idempotency-Key"))
 	}
-	var line diagram.Timeline
+	var line tasks.Timeline
 	if text, err := o.api.Timeline(o.Context(), o.id); err != nil || json.Unmarshal(text, &line) != nil {
 		o.Fatalf("timeline: %s, %v", text, err)
 	}

@@ -16,7 +16,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
 )
 

@@ -18,9 +18,9 @@ import (
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

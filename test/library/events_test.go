@@ -12,7 +12,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/servicebus"
-	"oneeffect/internal/service/embedded"
+	"oneeffect/internal/wiring/embedded"
 	"oneeffect/test/fixture"
 )
 

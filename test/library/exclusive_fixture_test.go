@@ -14,7 +14,7 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/exclusive"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // A script is the payload of a task in a branch: an account, and then what the task does. Each action is "read", "signal",

@@ -16,11 +16,12 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/consolesvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/consolesvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 	"oneeffect/test/support/prose"
@@ -102,14 +103,14 @@ func (r *rollback) send(key, payload string) {
 }
 
 // console returns the operator of a console that was given only the source's name.
-func (r *rollback) console() *operator.Operator {
+func (r *rollback) console() *queues.Source {
 	queues := &consolesvc.Queues{
 		Connections: services.Open(r.Fixture, "console"), Given: []consolesvc.Given{{Source: decoder.Source{Queue: "in"}}},
 		Name: "kim", StoreLimit: time.Minute, Log: r.Log.Logger(slog.LevelWarn),
 	}
 	sources, err := queues.Sources(r.Context())
 	r.Must(err)
-	return sources[0].Operator
+	return sources[0]
 }
 
 func (r *rollback) status(key string) claim.Status {
@@ -125,7 +126,7 @@ func (r *rollback) copiesOnSource() int {
 }
 
 func (r *rollback) replay(options deadletter.ReplayOptions) error {
-	_, err := r.console().Replay(r.Context(), operator.Action{Selection: operator.Selection{IDs: []string{decoder.ClaimID("in", "order", "7")}}}, options)
+	_, err := r.console().Replay(r.Context(), tasks.Action{Selection: tasks.Selection{IDs: []string{decoder.ClaimID("in", "order", "7")}}}, options)
 	return err
 }
 
@@ -145,7 +146,7 @@ func TestFinishOnly_FinishesEveryTaskThroughTheRetryQueue(t *testing.T) {
 			return r.replay(deadletter.ReplayOptions{Body: []byte(`"corrected"`), Reason: "typo"})
 		}},
 		"resolve": {"lost", func(r *rollback, _ *oneeffect.Worker) error {
-			one := operator.Action{Selection: operator.Selection{IDs: []string{decoder.ClaimID("in", "order", "7")}}}
+			one := tasks.Action{Selection: tasks.Selection{IDs: []string{decoder.ClaimID("in", "order", "7")}}}
 			_, err := r.console().Resolve(r.Context(), one, claim.ResolveRequest{Ref: "c1", Value: []byte(`"c1"`), By: "kim", Reason: "found", Now: time.Now()})
 			return err
 		}},

@@ -8,8 +8,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/ui/command"
 	"oneeffect/oneeffecttest"
 )
 

@@ -21,7 +21,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/core/typestate"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/test/support/prose"
 )
 

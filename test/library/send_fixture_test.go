@@ -14,7 +14,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

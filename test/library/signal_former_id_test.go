@@ -13,9 +13,10 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // startUnrecorded starts a task whose message has the Subject "order 7", which is its message type. It also makes
@@ -46,7 +47,7 @@ func TestSignal_WakesAFormerClaimOfAnUnrecordedType(t *testing.T) { // claim/C30
 				if err := r.newWorker("t", typeFrom).Signal(r.Context(), signalOf("cancel", "e2")); !errors.Is(err, oneeffect.ErrSignalRejected) {
 					r.t.Errorf("a new signal for the finished task: %v", err)
 				}
-				found, err := operator.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{{Consumer: "in"}}, "7")
+				found, err := queues.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{{Consumer: "in"}}, "7")
 				if err != nil || len(found) != 1 || found[0].Type != "order 7" {
 					r.t.Errorf("a search for the key finds %v, %v", found, err)
 				}
@@ -153,7 +154,7 @@ func TestSignal_RepeatReachesNoSecondTaskWithTheKey(t *testing.T) {
 			r.expect(map[string]string{`"t"`: "t"}[typeFrom], "")
 
 			setup := registry.Setup{Consumer: "in", TypeFrom: typeFrom}
-			if found, err := operator.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{setup}, "7", "t"); err != nil || len(found) != 3 {
+			if found, err := queues.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{setup}, "7", "t"); err != nil || len(found) != 3 {
 				r.t.Errorf("a search for the key finds %d of 3 tasks: %v", len(found), err)
 			}
 		})
@@ -172,10 +173,10 @@ func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
 		db := r.OpenCosmos("taskctl")
 		fleet, err := db.Fleet(r.Context())
 		r.Must(err)
-		op := &operator.Operator{Source: decoder.Source{Queue: "in"}, Claims: db.Claims(), Records: db.Finder(), Fleet: fleet, Timeout: time.Minute}
+		op := &queues.Source{From: decoder.Source{Queue: "in"}, Claims: db.Claims(), Records: db.Finder(), Fleet: fleet, Timeout: time.Minute}
 		// Send three signals by claim id: to the task's claim, to the placeholder claim ("t"), and to the task's again.
 		for _, messageType := range []string{"order 7", "t", "order 7"} {
-			_, err := op.Signal(r.Context(), r.claim(messageType).ID, operator.SignalRequest{Name: "cancel", Value: []byte(strconv.Quote(messageType))})
+			_, err := op.Signal(r.Context(), tasks.Ref{ID: r.claim(messageType).ID}, tasks.SignalRequest{Name: "cancel", Value: []byte(strconv.Quote(messageType))})
 			r.Must(err)
 		}
 		time.Sleep(10 * time.Minute)

@@ -7,8 +7,8 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/diagram"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
 )
 
 // signalType sends the signal "cancel", with the idempotency key "e1", to the task that has the given message type. The
@@ -33,7 +33,7 @@ func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 			r.expect("order 7 again", " = too dear")
 			r.expect("order 7", "")
 			skipping := r.claim("order 7")
-			if e := diagram.WorkflowOf(&skipping).Entries[1]; e.ConsumedBy != r.claim("order 7 again").ID || len(skipping.Ignored()) > 0 {
+			if e := tasks.OfClaim(claim.Stored{Claim: skipping}, time.Now()).Workflow.Entries[1]; e.ConsumedBy != r.claim("order 7 again").ID || len(skipping.Ignored()) > 0 {
 				r.t.Errorf("the journal has %+v, and the task warns of %q", e, skipping.Ignored())
 			}
 			r.Must(w.Signal(r.Context(), signalOf("cancel", "e2")))

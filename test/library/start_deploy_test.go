@@ -8,7 +8,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/test/support/prose"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // workAs runs a worker with the named handlers, until stop is called. Each records its name and payload.

@@ -7,8 +7,8 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // keyOfPayload builds the key "7" from the payload, with a null part unless the payload is "complete".
@@ -21,15 +21,15 @@ func TestStrictKey_DeadLettersUntilThePayloadIsRepaired(t *testing.T) {
 		r.start(keyOfPayload(true))
 		r.send("7", "plain")
 		for _, body := range [][]byte{nil, []byte(`"complete"`)} {
-			var letters []operator.Result
-			_, err := r.console().Replay(r.Context(), operator.Action{
-				DryRun: true, Report: func(found operator.Result, _ deadletter.Progress) { letters = append(letters, found) },
+			var letters []tasks.Result
+			_, err := r.console().Replay(r.Context(), tasks.Action{
+				DryRun: true, Report: func(found tasks.Result, _ deadletter.Progress) { letters = append(letters, found) },
 			}, deadletter.ReplayOptions{})
 			r.Must(err)
 			if len(letters) != 1 || letters[0].Reason != message.InvalidMessage || r.status("7") != "" {
 				r.t.Fatalf("got the dead letters %+v and the task %q, want one invalid message and no task", letters, r.status("7"))
 			}
-			_, err = r.console().Replay(r.Context(), operator.Action{Selection: operator.Selection{IDs: []string{letters[0].ID}}}, deadletter.ReplayOptions{Body: body, Reason: "found the id"})
+			_, err = r.console().Replay(r.Context(), tasks.Action{Selection: tasks.Selection{IDs: []string{letters[0].ID}}}, deadletter.ReplayOptions{Body: body, Reason: "found the id"})
 			r.Must(err)
 			time.Sleep(time.Minute)
 		}

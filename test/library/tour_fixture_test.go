@@ -16,8 +16,8 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

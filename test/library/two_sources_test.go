@@ -14,7 +14,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/oneeffecttest"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"

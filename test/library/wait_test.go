@@ -11,9 +11,10 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture/services"
 )
 
@@ -109,8 +110,8 @@ func TestWait_ContinuesWhileAReplayIsQueued(t *testing.T) {
 		o.pass(time.Second)
 		stop()
 		c := services.Open(o.Fixture, "operator")
-		op := &operator.Operator{Source: decoder.Source{Queue: "in"}, Bus: c.ServiceBus, Claims: c.Cosmos.Claims(), Records: c.Cosmos.Finder(), Timeout: time.Minute}
-		_, err := op.Replay(o.Context(), operator.Action{Selection: operator.Selection{IDs: []string{failed.ID}}}, deadletter.ReplayOptions{})
+		op := &queues.Source{From: decoder.Source{Queue: "in"}, Bus: c.ServiceBus, Claims: c.Cosmos.Claims(), Records: c.Cosmos.Finder(), Timeout: time.Minute}
+		_, err := op.Replay(o.Context(), tasks.Action{Selection: tasks.Selection{IDs: []string{failed.ID}}}, deadletter.ReplayOptions{})
 		o.Must(err)
 
 		ctx, cancel := context.WithTimeout(o.Context(), time.Minute)

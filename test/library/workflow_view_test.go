@@ -18,7 +18,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/client"
-	"oneeffect/internal/operate/diagram"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/ui/diagram"
 	"oneeffect/oneeffecttest"
 	"oneeffect/test/fixture/apitest"
 )
@@ -103,7 +104,7 @@ func (s shownWorkflow) expect(want ...string) (e struct {
 // expectDiagram checks how many requests to the downstream the diagram has, and some of its text.
 func (s shownWorkflow) expectDiagram(requests int, want ...string) {
 	s.t.Helper()
-	var timeline diagram.Timeline
+	var timeline tasks.Timeline
 	if err := json.Unmarshal(s.do(http.MethodGet, "/timeline", ""), &timeline); err != nil {
 		s.t.Fatal(err)
 	}

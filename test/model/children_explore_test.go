@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/journal"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
 )
 
 // relative is one of the tasks of a family.

@@ -7,8 +7,9 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // playRepeat starts two sleeping workflows from duplicates of one message, and signals the first. It repeats the signal
@@ -21,9 +22,9 @@ func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
 	alone := &formerProcess{formerWorld: w}
 	alone.deliver(formerMessage.Subject, "")
 	alone.deliver(twinSubject, "")
-	o := &operator.Operator{Source: decoder.Source{Queue: "q"}, Bus: alone, Claims: alone, Timeout: time.Minute}
-	request := operator.SignalRequest{Name: formerSignals[0], Key: formerSignals[0]}
-	if _, err := o.Signal(t.Context(), decoder.ClaimID("q", formerMessage.Subject, "7"), request); err != nil {
+	o := &queues.Source{From: decoder.Source{Queue: "q"}, Bus: alone, Claims: alone, Timeout: time.Minute}
+	request := tasks.SignalRequest{Name: formerSignals[0], Key: formerSignals[0]}
+	if _, err := o.Signal(t.Context(), tasks.Ref{ID: decoder.ClaimID("q", formerMessage.Subject, "7")}, request); err != nil {
 		t.Error(err)
 	}
 	alone.sendSignals(formerSignals[:1])

@@ -16,10 +16,11 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/worker"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // formerSetup configures a worker after -type-from was set, which changes the ids of new claims. One handler serves all
@@ -81,8 +82,8 @@ type formerWorld struct {
 // formerProcess is the worker or the sender of the signals. It also acts as that process's Cosmos DB and Service Bus.
 type formerProcess struct {
 	*formerWorld
-	operator.Claims
-	operator.Bus
+	queues.Claims
+	queues.Bus
 
 	// Before each request, the process waits on proceed until the test picks it to run. It makes the request if it
 	// receives true, and crashes if it receives false. proceed is nil for a process that runs alone and never waits.
@@ -238,7 +239,7 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 }
 
 // noRecords acts as a lagging Cosmos DB replica, on which no message types and no claims are stored yet.
-type noRecords struct{ operator.Records }
+type noRecords struct{ queues.Records }
 
 func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil, nil }
 func (noRecords) KeyEntries(context.Context, string, string) ([]claim.BusinessKeyEntry, error) {
@@ -288,12 +289,12 @@ func (p *formerProcess) deliverBody(subject, typeFrom string, body []byte) {
 }
 
 func (p *formerProcess) sendSignals(names []string) {
-	o := &operator.Operator{Source: decoder.Source{Queue: "q"}, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
+	o := &queues.Source{From: decoder.Source{Queue: "q"}, Setup: &formerSetup, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
 	for _, name := range names {
 		// Forget the responses to the previous signal's requests. They do not affect how this signal is sent, and would
 		// make equal states look different to the search.
 		p.indexReads, p.responses = 0, name
-		if _, err := o.SignalKey(p.t.Context(), formerSetup, operator.Address{Key: "7", MessageType: "order"}, operator.SignalRequest{Name: name, Key: name}); err == nil {
+		if _, err := o.Signal(p.t.Context(), tasks.Ref{Key: "7", MessageType: "order"}, tasks.SignalRequest{Name: name, Key: name}); err == nil {
 			p.accepted++
 		} else if !p.superseded {
 			p.t.Error(err)

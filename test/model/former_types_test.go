@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // Two messages with one key have the types "order" and "cancel", and both have the Subject "order". So the order's

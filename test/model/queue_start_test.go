@@ -2,17 +2,17 @@ package model
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // A start never causes a second effect or loses a signal. A queued claim proves a send, and a start that returns nil
@@ -94,8 +94,8 @@ func (m *queueModel) markDone(c *claim.Claim, age time.Duration) (claim.Claim, b
 
 // startCall is Cosmos DB and Service Bus during one call of Operator.Start.
 type startCall struct {
-	operator.Claims
-	operator.Bus
+	queues.Claims
+	queues.Bus
 
 	payload payload
 	misses  bool // reads find no claim until a create has failed
@@ -108,13 +108,14 @@ type startCall struct {
 }
 
 func (c *startCall) run(ctx context.Context) (result string) {
-	o := &operator.Operator{Source: decoder.Source{Queue: queueOrigin.Consumer}, Bus: c, Claims: c, Records: startRecords{}, Timeout: time.Minute}
-	request := operator.StartRequest{Address: operator.Address{Key: queueOrigin.Key}, Type: queueType, Payload: c.payload.body()}
+	o := &queues.Source{From: decoder.Source{Queue: queueOrigin.Consumer}, Bus: c, Claims: c, Records: startRecords{}, Timeout: time.Minute}
+	request := queues.StartRequest{Ref: tasks.Ref{Key: queueOrigin.Key}, Type: queueType, Payload: c.payload.body()}
 	if c.renamed {
 		request.Type, request.MessageType = queueType+".v2", queueType
 	}
-	_, err := o.Start(ctx, registry.Setup{Types: []string{request.Type}}, request)
-	if _, rejected := errors.AsType[operator.StartError](err); rejected {
+	o.Setup = &registry.Setup{Types: []string{request.Type}}
+	_, err := o.Start(ctx, request)
+	if tasks.IsFinal(err) {
 		return refused
 	} else if err != nil {
 		return toRepeat

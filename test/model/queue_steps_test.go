@@ -9,9 +9,10 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // The task of this search is a workflow that runs one idempotent step, and then waits for a signal.
@@ -303,8 +304,8 @@ func (m *queueModel) signal(c *claim.Claim, age time.Duration) (claim.Claim, boo
 		return next, write, verdict(err)
 	}
 	store := &queueStore{stored: claim.Stored{Claim: *c, Age: age, WrittenAt: now.Add(-age)}}
-	o := &operator.Operator{Source: decoder.Source{Queue: queueOrigin.Consumer}, Claims: store, Timeout: time.Minute}
-	_, err := o.Signal(m.t.Context(), taskID, operator.SignalRequest{Name: signalName, Key: "key"})
+	o := &queues.Source{From: decoder.Source{Queue: queueOrigin.Consumer}, Claims: store, Timeout: time.Minute}
+	_, err := o.Signal(m.t.Context(), tasks.Ref{ID: taskID}, tasks.SignalRequest{Name: signalName, Key: "key"})
 	if !m.rules.signalled(c, &store.stored.Claim) {
 		return *c, false, refused
 	}
@@ -313,7 +314,7 @@ func (m *queueModel) signal(c *claim.Claim, age time.Duration) (claim.Claim, boo
 
 // queueStore holds the claim during one call of Operator.Signal.
 type queueStore struct {
-	operator.Claims
+	queues.Claims
 	stored claim.Stored
 }
 

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"errors"
 	"slices"
 	"time"
 
@@ -9,7 +8,7 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/worker"
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/tasks"
 )
 
 // flowRules are what a mutant can replace in the model of workflows. That model runs the real worker, so a mutant
@@ -63,8 +62,7 @@ func resolvingPending(alter func(*journal.PlannedStep)) func(*flowRules) {
 // acknowledgeOutbox is a mutation that reports success for a signal which is in the outbox but not yet in the claim.
 func acknowledgeOutbox(r *flowRules) {
 	r.acknowledges = func(err error) bool {
-		rejection, _ := errors.AsType[orchestrator.Rejection](err)
-		return err == nil || rejection.Kind == orchestrator.Incomplete
+		return err == nil || tasks.KindOf(err) == tasks.Incomplete
 	}
 }
 

@@ -101,22 +101,22 @@ var authorityMutants = []mutant{
 	{
 		"E10", "a signal succeeds before the claim has it", "orchestrator/signal.go",
 		`if stored && err != nil {`, `if stored || err != nil {`,
-		"operate/api.TestSignal_RepeatedKeySignalsOnce",
+		"ui/api.TestSignal_RepeatedKeySignalsOnce",
 	},
 	{
 		"E8", "a bulk cancel misses children that do not exist yet", "orchestrator/cancel_bulk.go",
 		`child.Type != taskType`, `true`,
-		"operate/api.TestCancelAll_CoversChildrenThatDoNotExistYet",
+		"ui/api.TestCancelAll_CoversChildrenThatDoNotExistYet",
 	},
 	{
 		"E8", "a repeated bulk cancel misses an unmarked claim", "orchestrator/cancel_bulk.go",
 		`c != nil && c.Stopped()`, `c == nil || true`,
-		"operate/api.TestCancelAll_RepeatFinishesAnInterruptedCancel",
+		"ui/api.TestCancelAll_RepeatFinishesAnInterruptedCancel",
 	},
 	{
 		"E8", "a bulk cancel lists a lagging replica", "azure/cosmos/summary.go",
 		`, SessionToken: latestToken(ctx)`, ``,
-		"operate/api.TestCancelAll_CoversWhatAReplicaDoesNotShowYet",
+		"ui/api.TestCancelAll_CoversWhatAReplicaDoesNotShowYet",
 	},
 	{
 		"W7", "a list with when or compensate is not held back", "fleet/admission/tasktype.go",

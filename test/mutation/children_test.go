@@ -8,7 +8,7 @@ var childMutants = []mutant{
 		"../test/model.TestChildren_HoldInEveryInterleaving",
 	},
 	{
-		"C36", "a child's message creates its claim", "queue/decoder/child.go",
+		"C36", "a child's message creates its claim", "decode/decoder/child.go",
 		`t.NeedsClaim = true`, `t.NeedsClaim = false`,
 		"../test/model.TestChildren_HoldInEveryInterleaving",
 	},

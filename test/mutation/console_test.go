@@ -3,33 +3,33 @@ package mutation
 // consoleMutants break the invariants of package consolesvc.
 var consoleMutants = []mutant{
 	{
-		"Q1", "a count that cannot be read is shown as 0", "operate/dashboard/sourcecounts.go",
+		"Q1", "a count that cannot be read is shown as 0", "tasks/overview/counts.go",
 		`return count{N: n, More: true, Note: err.Error()}`, `return count{N: n, More: more, Note: err.Error()}`,
-		"service/consolesvc.TestSources_ShowsCountsOrWhyTheyAreUnknown",
+		"wiring/consolesvc.TestSources_ShowsCountsOrWhyTheyAreUnknown",
 	},
 	{
-		"Q2", "every viewer reads the counts", "operate/dashboard/sharedcounts.go",
+		"Q2", "every viewer reads the counts", "tasks/overview/board.go",
 		`time.Now().Before(last.result.expires) {`, `time.Now().Before(last.result.at) {`,
-		"service/consolesvc.TestSources_ViewersShareOneLimitedReading",
+		"wiring/consolesvc.TestSources_ViewersShareOneLimitedReading",
 	},
 	{
-		"Q3", "a hosted console serves every source's workers and types", "service/consolesvc/hosted.go",
+		"Q3", "a hosted console serves every source's workers and types", "wiring/consolesvc/hosted.go",
 		`return !q.Hosted || slices.ContainsFunc(`, `return q.Hosted || slices.ContainsFunc(`,
-		"service/consolesvc.TestHosted_ReachesOnlyItsSources",
+		"wiring/consolesvc.TestHosted_ReachesOnlyItsSources",
 	},
 	{
-		"Q4", "a hosted console records its own name", "service/consolesvc/queues.go",
-		`Name: q.actor(ctx),`, `Name: q.Name,`,
-		"service/consolesvc.TestHosted_RecordsThePrincipal",
+		"Q4", "a hosted console records its own name", "wiring/consolesvc/queues.go",
+		`Actor: q.actor(ctx),`, `Actor: q.Name,`,
+		"wiring/consolesvc.TestHosted_RecordsThePrincipal",
 	},
 	{
-		"Q5", "an incomplete search reports that nothing needs a person", "operate/dashboard/sourceoverview.go",
-		`return api.AttentionUnknown`, `return api.AttentionNone`,
-		"service/consolesvc.TestOverview_IncompleteSearchIsNoAllClear",
+		"Q5", "an incomplete search reports that nothing needs a person", "tasks/overview/overview.go",
+		`return AttentionUnknown`, `return AttentionNone`,
+		"wiring/consolesvc.TestOverview_IncompleteSearchIsNoAllClear",
 	},
 	{
-		"Q6", "an action has the totals counted again", "operate/dashboard/sharedcounts.go",
+		"Q6", "an action has the totals counted again", "tasks/overview/board.go",
 		`r.outdated = key.figure != figureEndings`, `r.outdated = key.figure != figures`,
-		"service/consolesvc.TestOverview_CountsTheTotalsOnceAMinute",
+		"wiring/consolesvc.TestOverview_CountsTheTotalsOnceAMinute",
 	},
 }

@@ -8,7 +8,7 @@ var cosmosMutants = []mutant{
 		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",
 	},
 	{
-		"K13", "a worker that starts in an outage accepts any account", "service/workersvc/standalone.go",
+		"K13", "a worker that starts in an outage accepts any account", "wiring/workersvc/standalone.go",
 		`s.conns.Cosmos.CheckAccount(); err != nil`, `s.conns.Cosmos.CheckAccount(); false`,
 		"../test/library.TestAccount_UnsuitableOneStopsAWorker",
 	},
@@ -18,7 +18,7 @@ var cosmosMutants = []mutant{
 		"azure/cosmos.TestFormat_OtherVersionRejectsEveryWrite",
 	},
 	{
-		"K12", "a service receives before it knows the format", "service/process/format.go",
+		"K12", "a service receives before it knows the format", "wiring/process/format.go",
 		`err == nil || errors.Is(err, message.ErrUpgradeRequired) {
 			return err`, `err == nil || errors.Is(err, message.ErrUpgradeRequired) {
 			return nil`,

@@ -212,7 +212,7 @@ var executionMutants = []mutant{
 	{
 		"E7", "an execution is resolved and its claim is not", "orchestrator/resolve.go",
 		`c, err := r.Claims.Resolve(ctx, id, r.request)`, `c, err := r.claim, error(nil)`,
-		"operate/api.TestResolve_CompletesClaimAndExecutionWithoutCall",
+		"ui/api.TestResolve_CompletesClaimAndExecutionWithoutCall",
 	},
 	{
 		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/checks.go",
@@ -230,14 +230,14 @@ var executionMutants = []mutant{
 		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
 	},
 	{
-		"E8", "a cancel does not require If-Match", "operate/api/operate.go",
+		"E8", "a cancel does not require If-Match", "ui/api/operate.go",
 		`op.match == nil`, `false`,
-		"operate/api.TestCancel_RequiresIfMatch",
+		"ui/api.TestCancel_RequiresIfMatch",
 	},
 	{
 		"E8", "a cancelled execution's claim is not marked", "orchestrator/cancel.go",
 		`manager.Cancel(ctx, claimFacts(e))`, `manager.Read(ctx, e.ID)`,
-		"operate/api.TestCancel_RequiresIfMatch",
+		"ui/api.TestCancel_RequiresIfMatch",
 	},
 	{
 		"E8", "a cancelled child stays RUNNING in its parent", "orchestrator/cancel.go",
@@ -256,19 +256,19 @@ var executionMutants = []mutant{
 		"core/execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"O3", "the list is in reverse order", "operate/api/index.go",
+		"O3", "the list is in reverse order", "orchestrator/catalog/index.go",
 		`return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`, `return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`,
-		"operate/api.TestList_NewestFirstWithCurrentStatus",
+		"ui/api.TestList_NewestFirstWithCurrentStatus",
 	},
 	{
-		"O4", "a dead letter with an unknown outcome gets the verdict safe", "queue/deadletter/task.go",
+		"O4", "a dead letter with an unknown outcome gets the verdict safe", "tasks/deadletter/task.go",
 		`judgeClaim(c, now, whySafe(e.Failure), unknown)`, `judgeClaim(c, now, whySafe(e.Failure), unknown); if verdict == OutcomeUnknown || e.Uncertain() { return Safe, why }`,
-		"operate/api.TestVerdict_PredictsTheReplay",
+		"ui/api.TestVerdict_PredictsTheReplay",
 	},
 	{
-		"O4", "a dead letter that was not judged is replayed", "queue/deadletter/decision.go",
+		"O4", "a dead letter that was not judged is replayed", "tasks/deadletter/decision.go",
 		`return errUnjudged`, `return nil`,
-		"queue/deadletter.TestDecision_RefusesEveryReplayUntilJudged",
+		"tasks/deadletter.TestDecision_RefusesEveryReplayUntilJudged",
 	},
 	{
 		"O5", "a final state is written without a notice", "orchestrator/notify.go",
@@ -276,49 +276,49 @@ var executionMutants = []mutant{
 		"orchestrator.TestNotify_EveryFinalState",
 	},
 	{
-		"O6", "a bulk replay includes unknown outcomes", "queue/deadletter/filter.go",
+		"O6", "a bulk replay includes unknown outcomes", "tasks/deadletter/filter.go",
 		`return v == Safe ||`, `return v != Inert ||`,
-		"operate/api.TestBulk_ReplaysOnlyWhatIsSafe",
+		"ui/api.TestBulk_ReplaysOnlyWhatIsSafe",
 	},
 	{
-		"O10", "an inherited dead letter is replayed without an assertion", "queue/deadletter/exceptions.go",
+		"O10", "an inherited dead letter is replayed without an assertion", "tasks/deadletter/exceptions.go",
 		`m.Unidentified && !m.Inherited &&`, `m.Unidentified &&`,
-		"operate/operator.TestInherited_NeedsAnAssertion",
+		"tasks/queues.TestInherited_NeedsAnAssertion",
 	},
 	{
-		"O10", "another consumer's reason is taken for a worker's", "operate/operator/inspect.go",
+		"O10", "another consumer's reason is taken for a worker's", "tasks/queues/inspect.go",
 		`return marked &&`, `return (marked || true) &&`,
-		"operate/operator.TestInherited_NeedsAnAssertion",
+		"tasks/queues.TestInherited_NeedsAnAssertion",
 	},
 	{
-		"O10", "an assertion about a selection covers tasks with a claim", "queue/deadletter/scope.go",
+		"O10", "an assertion about a selection covers tasks with a claim", "tasks/deadletter/scope.go",
 		`case s.OnlyInherited(o) && !m.Inherited:`, `case false:`,
-		"operate/operator.TestInherited_OneAssertionCoversASelection",
+		"tasks/queues.TestInherited_OneAssertionCoversASelection",
 	},
 	{
-		"O11", "a partial effect needs no confirmation", "queue/deadletter/verdict.go",
+		"O11", "a partial effect needs no confirmation", "tasks/deadletter/verdict.go",
 		`return effect == journal.EffectPartial || effect`, `return effect`,
-		"service/consolesvc.TestConsole_AsksAboutHalfDoneTasks",
+		"wiring/consolesvc.TestConsole_AsksAboutHalfDoneTasks",
 	},
 	{
-		"O12", "a holder's dead letter is discarded", "queue/deadletter/scope.go",
+		"O12", "a holder's dead letter is discarded", "tasks/deadletter/scope.go",
 		`m.belongsToHolder()`, `false`,
 		"../test/advice.TestExclusive_HolderIsNotDiscarded",
 	},
 	{
-		"O13", "a bulk replay forgets a signal", "queue/deadletter/scope.go",
+		"O13", "a bulk replay forgets a signal", "tasks/deadletter/scope.go",
 		`&& m.forgetsSignals(o):`, `&& false:`,
 		"../test/advice.TestSignals_BulkReplayLeavesASignalledTask",
 	},
 	{
-		"O13", "a start-over forgets a signal unasked", "queue/deadletter/decision.go",
+		"O13", "a start-over forgets a signal unasked", "tasks/deadletter/decision.go",
 		`m.forgetsSignals(o) && !o.ForgetSignals`, `false`,
 		"../test/advice.TestSignals_BulkReplayLeavesASignalledTask",
 	},
 	{
 		"O13", "the repair of an execution forgets a signal unasked", "orchestrator/repair.go",
 		`r.Signalled() && !req.ForgetSignals`, `false`,
-		"operate/api.TestRepair_SaysHowToSendAnEarlierSignalAgain",
+		"ui/api.TestRepair_SaysHowToSendAnEarlierSignalAgain",
 	},
 	{
 		"O13", "a replay forgets a signal that has arrived meanwhile", "core/claim/nextrepair.go",
@@ -326,9 +326,9 @@ var executionMutants = []mutant{
 		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",
 	},
 	{
-		"O14", "a caller without the role read gets another caller's execution", "operate/api/withheld.go",
+		"O14", "a caller without the role read gets another caller's execution", "ui/api/withheld.go",
 		`name == PrincipalOf(ctx).Name`, `PrincipalOf(ctx).Name != ""`,
-		"operate/api.TestWithoutRead_GetsOnlyIDsAndStatuses",
+		"ui/api.TestWithoutRead_GetsOnlyIDsAndStatuses",
 	},
 	{
 		"O7", "a scheduled task is sent at once", "orchestrator/dispatch.go",
@@ -338,7 +338,7 @@ var executionMutants = []mutant{
 	{
 		"E8", "the relay does not finish a cancel", "orchestrator/notify.go",
 		`entry.Lane() != execution.LaneCancels`, `true`,
-		"operate/api.TestCancel_FailsUntilEveryClaimIsMarked",
+		"ui/api.TestCancel_FailsUntilEveryClaimIsMarked",
 	},
 	{
 		"E8", "a child of a cancelled parent is replayed", "orchestrator/replay.go",
@@ -407,18 +407,18 @@ var executionMutants = []mutant{
 		"orchestrator.TestRelay_StuckLaneDelaysNoOther",
 	},
 	{
-		"O1", "a repeated key creates another execution", "operate/api/idempotency.go",
+		"O1", "a repeated key creates another execution", "orchestrator/catalog/submit.go",
 		`IDForKey(caller, key)`, `IDForKey(caller+rand.Text(), key)`,
-		"operate/api.TestSubmit_KeyCreatesOneExecution",
+		"ui/api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
 		"O1", "a different request under the same key gets the first response", "orchestrator/submit.go",
 		`!stored.Execution.SameRequest(e)`, `false`,
-		"operate/api.TestSubmit_KeyCreatesOneExecution",
+		"ui/api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
 		"O2", "a failed creation is reported as success", "orchestrator/submit.go",
 		`false, errors.Join(cause, message.ErrTransient)`, `true, nil`,
-		"operate/api.TestSubmit_LostResponseIsDecidedByStoredExecution",
+		"ui/api.TestSubmit_LostResponseIsDecidedByStoredExecution",
 	},
 }

@@ -154,7 +154,7 @@ func TestTable_TestsPassWithoutMutants(t *testing.T) {
 
 // coveredPackages lists the packages in which each documented invariant must have a mutant that breaks it.
 var coveredPackages = []string{
-	"core/claim", "core/worker", "call/httpcall", "core/execution", "orchestrator", "queue/deadletter", "operate/api",
+	"core/claim", "core/worker", "call/httpcall", "core/execution", "orchestrator", "orchestrator/catalog", "tasks/deadletter", "ui/api",
 	"core/receipt", "core/projector", "core/exclusive", "core/progress", "azure/outgoing", "../test/evidence", "../emulator/disk",
 }
 
@@ -166,7 +166,7 @@ func TestTable_CoversEveryInvariant(t *testing.T) {
 	for _, m := range table {
 		for id := range strings.FieldsSeq(m.invariants) {
 			covered[filepath.Dir(m.file)+" "+id] = true
-			if dir := filepath.Dir(m.file); dir == "core/journal" || dir == "queue/former" { // these implement invariants of claim and worker
+			if dir := filepath.Dir(m.file); dir == "core/journal" || dir == "decode/former" { // these implement invariants of claim and worker
 				covered["core/claim "+id], covered["core/worker "+id] = true, true
 			}
 			if strings.HasPrefix(id, "X") { // several packages implement the invariants of exclusive

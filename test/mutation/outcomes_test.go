@@ -184,22 +184,22 @@ var outcomeMutants = []mutant{
 		"../test/library.TestRefusal_OutlastsAnOutage",
 	},
 	{
-		"W8", "the claim of another type counts as a former one", "queue/former/claim.go",
+		"W8", "the claim of another type counts as a former one", "decode/former/claim.go",
 		`stored.AwaitsMessage(), stored.HasTypeFrom():`, `stored.AwaitsMessage():`,
 		"../test/sim.TestTypeFrom_TakesNoClaimOfAnotherType",
 	},
 	{
-		"W8", "a task takes the early signals of another type", "queue/former/claim.go",
+		"W8", "a task takes the early signals of another type", "decode/former/claim.go",
 		`(id == present || !c.HasTypeFrom())`, `present != ""`,
 		"../test/model.TestFormerID_IsNeverAClaimOfAnotherType",
 	},
 	{
-		"W8", "a replaced payload runs under an unused former claim", "queue/former/claim.go",
+		"W8", "a replaced payload runs under an unused former claim", "decode/former/claim.go",
 		`return is(r.Fingerprint, r.Digits)`, `return false`,
 		"../test/sim.TestTypeFrom_UnusedFormerClaimRunsNoReplacedPayload",
 	},
 	{
-		"W8", "a former claim is ignored", "queue/former/claim.go",
+		"W8", "a former claim is ignored", "decode/former/claim.go",
 		`t.ExecutionID = former.ID`, ``,
 		"core/worker.TestFormer_DecidesTheTask",
 	},

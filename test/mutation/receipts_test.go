@@ -44,7 +44,7 @@ var receiptMutants = []mutant{
 		"core/receipt.TestRecord_CorrectWithLaggingReplica",
 	},
 	{
-		"R8", "any reservation creates an item", "service/inventory/inventory.go",
+		"R8", "any reservation creates an item", "wiring/inventory/inventory.go",
 		`r.Version != 1`, `r.Version < 1`,
 		"core/receipt.TestDecide_ReservationCreatesItemOnlyAtVersion1",
 	},
@@ -99,7 +99,7 @@ var receiptMutants = []mutant{
 		"../test/sim.TestTypeFrom_AppliesOneFormOfARejectedEvent",
 	},
 	{
-		"R13", "a repair gives another type to an event that has only a former key", "operate/operator/former_messages.go",
+		"R13", "a repair gives another type to an event that has only a former key", "tasks/queues/former_messages.go",
 		`return errRetyped`, `return nil`,
 		"../test/sim.TestTypeFrom_RepairWithAnotherTypeAppliesOneForm",
 	},

@@ -65,7 +65,7 @@ var repairMutants = []mutant{
 	{
 		"C35", "an erase cancels a half-done execution", "orchestrator/erase.go",
 		`if err != nil || halfDone {`, `if err != nil || halfDone && false {`,
-		"operate/api.TestErase_RejectsAHalfDoneExecution",
+		"ui/api.TestErase_RejectsAHalfDoneExecution",
 	},
 	{
 		"C33", "an edited resubmit forgets a signal", "core/claim/repair.go",
@@ -90,7 +90,7 @@ var repairMutants = []mutant{
 	{
 		"C35", "a late event writes to an erased execution", "core/execution/next.go",
 		` || current.Erasure != nil {`, ` {`,
-		"operate/api.TestErase_IgnoresALateCompletion",
+		"ui/api.TestErase_IgnoresALateCompletion",
 	},
 	{
 		"C32", "a cancel takes the claim from its holder", "core/claim/stop.go",
@@ -100,7 +100,7 @@ var repairMutants = []mutant{
 	{
 		"C32", "a cancel succeeds once it is requested", "core/claim/stop.go",
 		`case !c.Finished():`, `case false:`,
-		"service/workersvc.TestCancel_WaitsForTheLeaseOfADeadWorker",
+		"wiring/workersvc.TestCancel_WaitsForTheLeaseOfADeadWorker",
 	},
 	{
 		"C32", "a cancel shortens the claim's retention", "core/claim/stop.go",
@@ -123,8 +123,8 @@ var repairMutants = []mutant{
 		"core/claim.TestChooseRepair_EndsWithAResolve",
 	},
 	{
-		"C33", "a repair is sent although its record has failed", "operate/operator/repair.go",
+		"C33", "a repair is sent although its record has failed", "tasks/queues/repair.go",
 		`return m.RecordRepair(ctx, o.Claims, o.Timeout, repaired)`, `_ = m.RecordRepair(ctx, o.Claims, o.Timeout, repaired); return nil`,
-		"service/workersvc.TestRepair_IsNotSentUnlessItIsRecorded",
+		"wiring/workersvc.TestRepair_IsNotSentUnlessItIsRecorded",
 	},
 }

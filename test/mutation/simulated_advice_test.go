@@ -56,7 +56,7 @@ var adviceMutants = []mutant{
 		original: `|| status == parent.Status {`, replacement: `|| status == parent.Status || status == Running {`,
 	},
 	{
-		invariants: only + "ENDS", description: "a resolve on an existing queue starts no new run", file: "queue/deadletter/message_actions.go",
+		invariants: only + "ENDS", description: "a resolve on an existing queue starts no new run", file: "tasks/deadletter/message_actions.go",
 		original: `return &out, nil`, replacement: `return nil, nil`,
 	},
 	{

@@ -7,7 +7,7 @@ var chainHistoryMutants = []mutant{
 	m, err := e.Decode()`,
 	},
 	{
-		invariants: only + "DELIVERED", description: "a worker runs no relay for its projections", file: "service/workersvc/send.go",
+		invariants: only + "DELIVERED", description: "a worker runs no relay for its projections", file: "wiring/workersvc/send.go",
 		original: `relays.Go(func() { box.Run(ctx) })`, replacement: `relays.Go(func() { <-ctx.Done(); box.Close() })`,
 	},
 	{

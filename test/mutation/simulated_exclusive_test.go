@@ -71,7 +71,7 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `c.erasedExclusion(age)`, replacement: `Exclusion{}`,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "FREED", description: "a discard leaves an exclusive key blocked", file: "queue/deadletter/scope.go",
+		invariants: only + "FREED", description: "a discard leaves an exclusive key blocked", file: "tasks/deadletter/scope.go",
 		original: `m.belongsToHolder()`, replacement: `false`,
 	}, "accounts"},
 	{mutant{

@@ -21,8 +21,8 @@ var promiseMutants = []promiseMutant{
 		original: `if stored && err != nil {`, replacement: `if stored || err != nil {`,
 	}, "signals,command-faults"},
 	{mutant{
-		invariants: only + "CONSUMED", description: "a signal that is never consumed leaves no warning", file: "operate/api/view.go",
-		original: `v.warnOfSignals(c)`, replacement: ``,
+		invariants: only + "CONSUMED", description: "a signal that is never consumed leaves no warning", file: "tasks/claim.go",
+		original: `t.warnOfSignals(c)`, replacement: ``,
 	}, "signals"},
 	{mutant{
 		invariants: only + "HALTED", description: "a repeated bulk cancel succeeds without marking the claim", file: "orchestrator/cancel_bulk.go",
@@ -41,7 +41,7 @@ var promiseMutants = []promiseMutant{
 		original: `next.Waiting = &Waiting{Reason: WaitDiscarded,`, replacement: `next.NextRepair, next.Waiting = nil, &Waiting{Reason: WaitDiscarded,`,
 	}, "queue-repairs,overdue-discards"},
 	{mutant{
-		invariants: only + "STORED", description: "a dead-lettered workflow rejects a signal", file: "operate/operator/signal.go",
+		invariants: only + "STORED", description: "a dead-lettered workflow rejects a signal", file: "tasks/queues/signal.go",
 		original: `if err := c.AcceptsSignal(task, s); err != nil {`, replacement: `if err := c.AcceptsSignal(task, s); err != nil || c.Status == claim.StatusFailed {`,
 	}, "failed-signals"},
 	{mutant{
@@ -58,11 +58,11 @@ var promiseMutants = []promiseMutant{
 }`,
 	}, "signals,long-outage"},
 	{mutant{
-		invariants: only + "RESOLVED", description: "a bulk discard removes a task whose compensation is unverified", file: "queue/deadletter/task.go",
+		invariants: only + "RESOLVED", description: "a bulk discard removes a task whose compensation is unverified", file: "tasks/deadletter/task.go",
 		original: `|| t.Compensation.NeedsCheck() ||`, replacement: `||`,
 	}, "resolved-compensations,orchestrator"},
 	{mutant{
-		invariants: only + "RESOLVED", description: "a bulk discard on an existing queue removes an unverified compensation", file: "queue/deadletter/message.go",
+		invariants: only + "RESOLVED", description: "a bulk discard on an existing queue removes an unverified compensation", file: "tasks/deadletter/message.go",
 		original: ` || m.Compensation.NeedsCheck()`, replacement: ``,
 	}, "resolved-compensations,existing-queue"},
 	{mutant{
@@ -112,14 +112,14 @@ var promiseMutants = []promiseMutant{
 		original: `outboxAge(entry, current) < o.ReconcileAge/2`, replacement: `outboxAge(entry, current) < 1000*o.ReconcileAge`,
 	}, "stuck-signals,signal-streams"},
 	{mutant{
-		invariants: only + "LISTED", description: "a list is served after its catch-up has failed", file: "operate/api/readers.go",
+		invariants: only + "LISTED", description: "a list is served after its catch-up has failed", file: "orchestrator/catalog/readers.go",
 		original: `err == nil && r.caughtUp != nil {`, replacement: `r.caughtUp != nil {`,
 	}, "list-faults"},
 	{mutant{
-		invariants: only + "LISTED", description: "a catch-up drops the changes that it reads", file: "operate/api/changefeed.go",
-		original: `			srv.applyChanges(page)
+		invariants: only + "LISTED", description: "a catch-up drops the changes that it reads", file: "orchestrator/catalog/changefeed.go",
+		original: `			cat.applyChanges(page)
 `, replacement: `			if !f.behind {
-				srv.applyChanges(page)
+				cat.applyChanges(page)
 			}
 `,
 	}, "execution-list"},

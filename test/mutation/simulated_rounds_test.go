@@ -27,7 +27,7 @@ var roundHistoryMutants = []promiseMutant{
 		original: `c.Signals = early.Signals`, replacement: `c.Signals = nil`,
 	}, "worker-signals"},
 	{mutant{
-		invariants: only + "REPEAT", description: "a finished task rejects the repeat of a signal", file: "operate/operator/signal.go",
+		invariants: only + "REPEAT", description: "a finished task rejects the repeat of a signal", file: "tasks/queues/signal.go",
 		original: `c.FindSignal(s.ID) != nil, ""`, replacement: `c.FindSignal(s.ID) != nil && c.Status == claim.StatusInProgress, ""`,
 	}, "worker-signals,signal-repeats"},
 	{mutant{
@@ -35,11 +35,11 @@ var roundHistoryMutants = []promiseMutant{
 		original: `return a.indexBusinessKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
 	}, "worker-signals,type-from,envelopes,signal-streams"},
 	{mutant{
-		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "operate/operator/former_signal.go",
+		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "tasks/queues/former_signal.go",
 		original: `isReceptive(task) || !l.unknown ||`, replacement: `true ||`,
 	}, "twins"},
 	{mutant{
-		invariants: only + "TWINS", description: "a repeated signal reaches a second task with its key", file: "operate/operator/former_signal.go",
+		invariants: only + "TWINS", description: "a repeated signal reaches a second task with its key", file: "tasks/queues/former_signal.go",
 		original: `if stored == nil || running &&`, replacement: `if true || running &&`,
 	}, "twins"},
 	{mutant{

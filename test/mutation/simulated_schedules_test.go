@@ -40,7 +40,7 @@ var scheduleHistoryMutants = []promiseMutant{
 		original: `return c != nil && !c.AwaitsMessage(), err`, replacement: `return c != nil || true, err`,
 	}, "renamed-schedule"},
 	{mutant{
-		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "operate/operator/start.go",
+		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "tasks/queues/start.go",
 		original: `err = cmp.Or(o.sendStart(ctx, started, r), noHandler)`, replacement: `err = noHandler; defer func() { _ = o.sendStart(ctx, started, r) }()`,
 	}, "started-tasks"},
 }

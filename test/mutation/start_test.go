@@ -8,12 +8,12 @@ var startMutants = []mutant{
 		"../test/library.TestStart_KeepsAnEarlySignal",
 	},
 	{
-		"C42", "a claim is created although the send has failed", "operate/operator/start.go",
+		"C42", "a claim is created although the send has failed", "tasks/queues/start.go",
 		`return QueueError{Entity: o.startQueue(), Send: true, Err: err}`, `return nil`,
 		"../test/library.TestStart_RepeatFinishesAnInterruptedOne",
 	},
 	{
-		"C42", "a repeat sends the message under another handler", "operate/operator/start.go",
+		"C42", "a repeat sends the message under another handler", "tasks/queues/start.go",
 		`started.Type == r.Type && `, ``,
 		"../test/library.TestStart_RepeatAcrossARenameSendsNothing",
 	},
@@ -93,7 +93,7 @@ var startMutants = []mutant{
 		"../test/library.TestSchedule_MovedTimeGivesTheDayOneRun",
 	},
 	{
-		"T9", "a time that has had an effect starts under another key", "operate/operator/schedules.go",
+		"T9", "a time that has had an effect starts under another key", "tasks/queues/schedules.go",
 		`case c.Effect() != journal.EffectNone:`, `case c.Effect() == journal.EffectUnknown:`,
 		"../test/library.TestSchedule_TimeStartsUnderAnotherKeyOnlyAgain",
 	},

@@ -22,12 +22,13 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	ops "oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
@@ -114,7 +115,7 @@ func (c taskctl) letter(order string) (deadletter.Message, error) {
 	for _, dead := range slices.Backward(page) {
 		if orderOf(dead.Body) == order {
 			claims := c.conns.Cosmos.Claims()
-			inspector := &ops.Inspector{Claims: claims, Consumer: existingQueue}
+			inspector := &queues.Inspector{Claims: claims, Consumer: existingQueue}
 			if err := inspector.Search(c.ctx, claims, page); err != nil {
 				return deadletter.Message{}, err
 			}
@@ -126,7 +127,7 @@ func (c taskctl) letter(order string) (deadletter.Message, error) {
 
 // overdue returns the keys of the overdue claims.
 func (c taskctl) overdue() (keys string, err error) {
-	op := ops.Operator{Source: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Records: c.conns.Cosmos.Finder()}
+	op := queues.Source{From: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Records: c.conns.Cosmos.Finder()}
 	found, err := op.Overdue(c.ctx)
 	for _, o := range found {
 		keys += o.Claim.Origin.Key
@@ -135,8 +136,8 @@ func (c taskctl) overdue() (keys string, err error) {
 }
 
 func (c taskctl) signal(order, name, value, key string) (client.SignalReceipt, error) {
-	op := ops.Operator{Source: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Claims: c.conns.Cosmos.Claims(), Timeout: time.Minute}
-	return op.Signal(c.ctx, claimID(order), ops.SignalRequest{Name: name, Value: []byte(value), Key: key})
+	op := queues.Source{From: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Claims: c.conns.Cosmos.Claims(), Timeout: time.Minute}
+	return op.Signal(c.ctx, tasks.Ref{ID: claimID(order)}, tasks.SignalRequest{Name: name, Value: []byte(value), Key: key})
 }
 
 // claim returns the state of an order's claim. It never reports FAILED: the caller derives that from a dead letter.
@@ -242,8 +243,8 @@ func (c taskctl) discard(order string) error {
 	if err != nil {
 		return err
 	}
-	op := ops.Operator{Source: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Claims: c.conns.Cosmos.Claims(), Timeout: time.Minute}
-	progress, err := op.Discard(c.ctx, ops.Action{Selection: ops.Selection{IDs: []string{strconv.FormatInt(l.Sequence, 10)}}})
+	op := queues.Source{From: decoder.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Claims: c.conns.Cosmos.Claims(), Timeout: time.Minute}
+	progress, err := op.Discard(c.ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{strconv.FormatInt(l.Sequence, 10)}}})
 	if err == nil && progress.Done != 1 {
 		return fmt.Errorf("discard: %+v", progress)
 	}

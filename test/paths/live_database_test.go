@@ -16,7 +16,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/azure/cosmos"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 )
 
 func (r *remote) openAccount() (*azcosmos.Client, error) {

@@ -10,7 +10,7 @@ import (
 
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 )
 

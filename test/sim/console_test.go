@@ -17,10 +17,9 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/api"
-	"oneeffect/internal/operate/diagram"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // apiConsole performs an operator's actions through the orchestrator's HTTP API.
@@ -124,10 +123,10 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 			return nil, err
 		}
 		page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
-		inspector := operator.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
+		inspector := queues.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
 		if len(page) > 0 {
 			fleet, _ := c.db.Fleet(ctx) // like taskctl, continue if the workers' registrations cannot be read
-			inspector.Registered = operator.NewRegistered(fleet, c.plan.taskEntities()[0])
+			inspector.Registered = queues.NewRegistered(fleet, c.plan.taskEntities()[0])
 		}
 		if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
 			return nil, err
@@ -190,8 +189,9 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 		r.reason = current.Failure.Reason // prefer the claim's reason, because the dead letter may be an earlier run's
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
-	if r.warnings = api.ViewOfClaim(current, time.Now()).Warnings; current.Workflow != nil {
-		r.journal = diagram.WorkflowOf(current).Entries
+	shown := tasks.OfClaim(claim.Stored{Claim: *current}, time.Now())
+	if r.warnings = shown.Warnings; current.Workflow != nil {
+		r.journal = shown.Workflow.Entries
 		for _, entry := range current.Workflow.Entries {
 			if entry.Rejection == nil {
 				r.steps = append(r.steps, entry.Name)

@@ -9,13 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
-	"oneeffect/internal/operate/dashboard"
-	picture "oneeffect/internal/operate/diagram"
-
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/ui/dashboard"
+	picture "oneeffect/internal/ui/diagram"
 )
 
 // get returns the body of a successful GET request.
@@ -58,7 +59,7 @@ func runWithTakeover(w *world) *tracetest.SpanRecorder {
 // diagram draws execution 82f3 from the API's timeline.
 func (w *world) diagram() picture.Diagram {
 	w.t.Helper()
-	var line picture.Timeline
+	var line tasks.Timeline
 	if err := json.Unmarshal([]byte(w.get(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 		w.t.Fatal(err)
 	}
@@ -175,7 +176,7 @@ func TestDiagram_ShowsTraceOfTheRequest(t *testing.T) {
 		if text := w.get(shown.Handler(), "/executions/82f3", "text/html"); !strings.Contains(text, "<dt>Trace id</dt><dd><code>"+id+"</code>") {
 			t.Errorf("the dashboard does not show trace %s:\n%s", id, text)
 		}
-		var line picture.Timeline
+		var line tasks.Timeline
 		if err := json.Unmarshal([]byte(w.get(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 // The Cosmos DB emulator rejects advanced requests, such as conditional patches, so the product falls back to

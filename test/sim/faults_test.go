@@ -8,7 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // kind is a template for a fault rule of the emulators. Where and when the rule applies is chosen at random.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // keyMargin is a safety margin: a worker stops repeating a call this long before its idempotency key expires.

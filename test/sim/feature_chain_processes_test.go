@@ -9,8 +9,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 	"oneeffect/outbox"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"

@@ -13,9 +13,9 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/outbox"
 )
 
@@ -144,12 +144,12 @@ func (s *simulation) attendChain() (pending bool) {
 	for _, queue := range []string{placed, counted} {
 		ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 		op := s.queueOperator(decoder.Source{Queue: queue})
-		letters, _, err := op.Page(ctx, deadletter.Filter{}, "", 100)
+		letters, err := firstLetters(ctx, op, deadletter.Filter{}, 100)
 		for _, l := range letters {
 			if l.Verdict != deadletter.AlreadyDone {
 				pending = true
 				// After an error, the next call of attendChain tries again.
-				_, _ = op.Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised"})
+				_, _ = op.Replay(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised"})
 			}
 		}
 		cancel()

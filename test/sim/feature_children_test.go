@@ -8,16 +8,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect"
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // The feature "children" runs workflows that call RunChildren. They have their own queue, workers and downstream. A
@@ -221,7 +222,7 @@ func (s *simulation) attendTrips() (pending bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100)
+	letters, _ := firstLetters(ctx, op, deadletter.Filter{}, 100)
 	for _, l := range letters {
 		if l.Claim == nil || !l.Claim.Finished() && !s.bookingFinished(bookingName(l.Claim.Origin.Key)) {
 			s.attendBooking(ctx, op, l)
@@ -242,8 +243,8 @@ func (s *simulation) attendTrips() (pending bool) {
 	return true
 }
 
-func (s *simulation) attendBooking(ctx context.Context, op *operator.Operator, l deadletter.Message) {
-	selected := operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}
+func (s *simulation) attendBooking(ctx context.Context, op *queues.Source, l deadletter.Message) {
+	selected := tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}
 	options, kind := deadletter.ReplayOptions{Reason: "advised", ReplayDelay: s.pace.replaySettle}, replaysBooking
 	// A rejection after an unknown outcome is safe to replay, but only an assertion lets that child end.
 	if l.Claim != nil && (l.Verdict == deadletter.OutcomeUnknown || l.Claim.Failure != nil && l.Claim.InDoubt()) && !l.OfAnotherRun() {
@@ -257,7 +258,7 @@ func (s *simulation) attendBooking(ctx context.Context, op *operator.Operator, l
 			return
 		case s.booking(name).GivenUp && s.booking(name).Type != tripType:
 			assertion := &claim.Assertion{Run: l.Claim.Run, Delay: s.pace.replaySettle}
-			if _, err := op.Cancel(ctx, l.Claim.ID, operator.CancelRequest{Assertion: assertion}); err == nil {
+			if _, err := op.Cancel(ctx, tasks.Ref{ID: l.Claim.ID}, tasks.CancelRequest{Assertion: assertion}); err == nil {
 				s.count(givesUpChild)
 				s.noteFinal(name)
 			}

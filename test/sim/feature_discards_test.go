@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 const (
@@ -203,7 +203,7 @@ func (s *simulation) discardLetters() (pending bool) {
 	defer cancel()
 	op := s.taskOperator()
 	// Ignore an error, because the simulation calls this function repeatedly.
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100)
+	letters, _ := firstLetters(ctx, op, deadletter.Filter{}, 100)
 	for _, l := range letters {
 		// Skip a task whose payload was edited at random. No resend has that payload, so none could continue the task.
 		if l.Claim == nil || s.plan.Specs[l.CorrelationID] == nil || slices.Contains(stateOf[meddler](s).edited, l.CorrelationID) {
@@ -214,7 +214,7 @@ func (s *simulation) discardLetters() (pending bool) {
 			continue
 		}
 		s.note(kind, l.CorrelationID, l.ID, 0)
-		if done, _ := op.Discard(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}); done.Done > 0 {
+		if done, _ := op.Discard(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}); done.Done > 0 {
 			s.count(kind)
 		}
 		s.insist("resending "+l.CorrelationID, func() bool { return s.resend(l.CorrelationID) })

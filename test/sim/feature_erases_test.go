@@ -10,7 +10,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
 )
 
 // erases names the feature that erases tasks in whatever state a history has left them, and then submits them again
@@ -84,7 +84,7 @@ func (s *simulation) cancelHalfDone(task, claimID string) {
 	if s.plan.has(existingQueue) {
 		op := s.taskOperator()
 		if op.Fleet, err = s.db.Fleet(ctx); err == nil {
-			_, err = op.Cancel(ctx, claimID, operator.CancelRequest{Reason: "undone"})
+			_, err = op.Cancel(ctx, tasks.Ref{ID: claimID}, tasks.CancelRequest{Reason: "undone"})
 		}
 		s.expect(checkErased, err == nil, "cancel %s: %v", task, err)
 		return
@@ -97,11 +97,11 @@ func (s *simulation) cancelHalfDone(task, claimID string) {
 // eraseAllAndCheck erases the tasks that have never been repaired by their label, twice (claim/C44). The first time,
 // Cosmos DB fails after the given number of requests.
 func (s *simulation) eraseAllAndCheck(requests int) {
-	ctx, op, request := context.Background(), s.taskOperator(), operator.EraseRequest{Labels: map[string]string{"rev": "0"}}
+	ctx, op, labels := context.Background(), s.taskOperator(), map[string]string{"rev": "0"}
 	search := func() (found map[string]claim.Claim) {
 		found = map[string]claim.Claim{}
 		for _, t := range s.tasks() {
-			if c, err := s.db.Claims().Record(s.claimID(t.ID)).Read(ctx); err == nil && c.Claim.HasLabels(request.Labels) {
+			if c, err := s.db.Claims().Record(s.claimID(t.ID)).Read(ctx); err == nil && c.Claim.HasLabels(labels) {
 				found[c.Claim.ID] = c.Claim
 			}
 		}
@@ -112,11 +112,11 @@ func (s *simulation) eraseAllAndCheck(requests int) {
 	op.Fleet, err = s.db.Fleet(ctx)
 	s.Must(err)
 	rule := s.Arm(control.Rule{Match: control.Match{Service: "cosmos"}, Nth: requests + 1, Do: "answer", Status: http.StatusForbidden})
-	_, _ = op.EraseAll(ctx, request) // the repeat must finish it
+	_, _ = op.EraseAll(ctx, tasks.EraseRequest{}, labels, false) // the repeat must finish it
 	s.Disarm(rule)
-	if _, err = op.EraseAll(ctx, request); err != nil && s.plan.has("credits") {
+	if _, err = op.EraseAll(ctx, tasks.EraseRequest{}, labels, false); err != nil && s.plan.has("credits") {
 		time.Sleep(lastingThrottle)
-		_, err = op.EraseAll(ctx, request)
+		_, err = op.EraseAll(ctx, tasks.EraseRequest{}, labels, false)
 	}
 	s.expect(checkErased, err == nil, "erase by label: %v", err)
 	time.Sleep(5 * second) // the replicas catch up
@@ -137,7 +137,9 @@ func (s *simulation) erase(task string) (err error) {
 	}
 	op := s.taskOperator()
 	if op.Fleet, err = s.db.Fleet(context.Background()); err == nil {
-		_, err = op.Erase(context.Background(), operator.EraseRequest{Reason: "requested"}, s.claimID(task))
+		var done tasks.Erasure
+		done, err = op.Erase(context.Background(), tasks.EraseRequest{Reason: "requested"}, tasks.Ref{ID: s.claimID(task)})
+		err = done.One(err)
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // This file adds holders that continue, expire or are erased late to the feature "accounts".

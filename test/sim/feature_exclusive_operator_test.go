@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // What the operator of the feature "accounts" does.
@@ -40,7 +42,7 @@ type changeFailure struct {
 	tries int
 }
 
-func (s *simulation) accountsOperator() *operator.Operator {
+func (s *simulation) accountsOperator() *queues.Source {
 	return s.queueOperator(decoder.Source{Queue: accounts})
 }
 
@@ -58,7 +60,7 @@ func (s *simulation) attendChanges() (pending bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	letters, _, _ := s.accountsOperator().Page(ctx, deadletter.Filter{}, "", 100)
+	letters, _ := firstLetters(ctx, s.accountsOperator(), deadletter.Filter{}, 100)
 	var attended []string
 	for _, l := range letters {
 		s.noteExpiry(l)
@@ -98,16 +100,15 @@ func (s *simulation) attendChange(ctx context.Context, l deadletter.Message) {
 	if time.Since(f.since) < change.Patience || continues && c.InDoubt() && !quiet {
 		return
 	}
-	selected := operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}
+	selected := tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}
 	switch f.tries++; {
 	case f.tries > maxChangeTries, !continues && change.Remedy == cancelsChange:
 		s.cancelChange(change.ClaimID)
 	case !continues:
-		op, request := s.accountsOperator(), operator.EraseRequest{Reason: "requested", ClaimsOnly: true}
-		_, err := op.Erase(ctx, request, c.ID)
+		err := s.eraseChange(ctx, c.ID)
 		if errors.Is(err, claim.ErrHalfDone) { // as the error advises
 			s.cancelChange(change.ClaimID)
-			_, err = op.Erase(ctx, request, c.ID)
+			err = s.eraseChange(ctx, c.ID)
 		}
 		s.didToChange(erasesChange, c.ID, err)
 	case l.OfAnotherRun():
@@ -154,7 +155,7 @@ func (s *simulation) changeOf(c *claim.Claim) (name string, isChild bool) {
 
 func (s *simulation) replayChange(ctx context.Context, l deadletter.Message, options deadletter.ReplayOptions) {
 	options.Reason, options.ReplayDelay = "advised", s.pace.replaySettle
-	done, err := s.accountsOperator().Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}, options)
+	done, err := s.accountsOperator().Replay(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}, options)
 	s.didToChange(replaysChange, l.ClaimID, undone(done, err))
 }
 
@@ -162,7 +163,7 @@ func (s *simulation) replayChange(ctx context.Context, l deadletter.Message, opt
 func (s *simulation) cancelChange(id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	_, err := s.accountsOperator().Cancel(ctx, id, operator.CancelRequest{Reason: "given up"})
+	_, err := s.accountsOperator().Cancel(ctx, tasks.Ref{ID: id}, tasks.CancelRequest{Reason: "given up"})
 	s.didToChange(cancelsChange, id, err)
 }
 
@@ -191,4 +192,24 @@ func (s *simulation) unfinishedChanges() (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// eraseChange erases the claim of a change. It leaves the messages, which then meet the erased claim.
+func (s *simulation) eraseChange(ctx context.Context, id string) error {
+	op := s.accountsOperator()
+	op.Bus = unsweptBus{op.Bus}
+	done, err := op.Erase(ctx, tasks.EraseRequest{Reason: "requested"}, tasks.Ref{ID: id})
+	if len(done.Erased) > 0 {
+		return nil
+	}
+	return done.One(err)
+}
+
+// unsweptBus fails an erase's search for messages.
+type unsweptBus struct{ queues.Bus }
+
+func (unsweptBus) OpenTimers(string) (delivery.Timers, error) { return nil, errors.ErrUnsupported }
+
+func (unsweptBus) FindDeadLetters(context.Context, string, string) (delivery.DeadLetterQueue, error) {
+	return nil, errors.ErrUnsupported
 }

@@ -13,7 +13,7 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/exclusive"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )

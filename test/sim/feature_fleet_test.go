@@ -9,7 +9,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // The names of three features. Each declares a task type of the same name, with a downstream endpoint of its own.

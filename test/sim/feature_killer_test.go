@@ -13,7 +13,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/constraints"
+	"oneeffect/internal/wiring/constraints"
 	"oneeffect/test/fixture"
 )
 

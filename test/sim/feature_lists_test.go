@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 const executionList = "execution-list"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // Careless operator actions, which ignore a dead letter's age and whether its replay is safe. Both leave the message

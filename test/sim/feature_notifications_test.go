@@ -7,7 +7,7 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 const (

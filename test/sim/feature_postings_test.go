@@ -14,7 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // In the feature "postings", a projection rejects some events (postings to an account). The simulation then duplicates,
@@ -138,7 +138,7 @@ func (s *simulation) editPostings(st step) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	c, originals := &choice{Rand: stream(s.plan.Seed, fmt.Sprint(st.Kind, st.N))}, planned[postingsPlan](s.plan).Originals
-	letters, _, err := s.queueOperator(ordersQueue).Page(ctx, deadletter.Filter{}, "", 200)
+	letters, err := firstLetters(ctx, s.queueOperator(ordersQueue), deadletter.Filter{}, 200)
 	if err != nil || len(letters) == 0 {
 		return
 	}

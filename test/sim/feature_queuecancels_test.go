@@ -10,7 +10,7 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
 )
 
 // queueCancels names the feature that cancels tasks of an existing queue: before their message, at any time after it,
@@ -87,7 +87,7 @@ func (s *simulation) cancelQueued(task string, inGo bool) {
 			s.note(cancels, task, err.Error(), http.StatusConflict)
 			s.count(cancelsTooLate)
 		// Without a handler for its type, a key that has no claim is taken for a typing error.
-		case errors.As(err, new(operator.CancelError)) && s.h.claimOfTask(task) == "":
+		case tasks.IsFinal(err) && s.h.claimOfTask(task) == "":
 			s.note(cancels, task, err.Error(), http.StatusConflict)
 		case err != nil:
 			s.note(cancels, task, err.Error(), http.StatusServiceUnavailable)
@@ -112,17 +112,17 @@ func (s *simulation) cancelWithTaskctl(ctx context.Context, task string) error {
 	if len(setup.Types) == 0 {
 		return errors.New("no worker has registered")
 	}
-	var to operator.Address
+	var to tasks.Ref
 	to.MessageType, to.Key = s.addressOf(task)
 	if stateOf[typeFrom](s).adopted.Load() && !slices.ContainsFunc(fleet.Registrations, func(r registry.Registration) bool { return r.TypeFrom != "" }) {
 		return errors.New("no worker with -type-from has registered, so the new message type names no task yet")
 	}
-	request := operator.CancelRequest{Reason: "done by hand", Early: true, OnWait: func() { s.count(cancelsHeld) }}
-	done, err := op.CancelKey(ctx, setup, to, request)
-	if rejected, ok := errors.AsType[operator.CancelError](err); ok && len(rejected.ClaimIDs) > 0 {
-		done, err = op.Cancel(ctx, rejected.ClaimIDs[0], request) // as the error advises
+	request := tasks.CancelRequest{Reason: "done by hand", Early: true, OnWait: func() { s.count(cancelsHeld) }}
+	done, err := op.Cancel(ctx, to, request)
+	if ids := tasks.ErrorOf(err).IDs; len(ids) > 0 && !errors.Is(err, claim.ErrCompleted) {
+		done, err = op.Cancel(ctx, tasks.Ref{ID: ids[0]}, request) // as the error advises
 	}
-	if err == nil && done.Claim.CancelledEarly() {
+	if err == nil && done.Task.Stored.Claim.CancelledEarly() {
 		s.count(cancelsEarly)
 	}
 	return err

@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // queueRepairs names the feature in which the operator repairs tasks of an existing queue, while another tool
@@ -138,7 +139,7 @@ func (o *advisedOperator) repairQueued(r taskReport) bool {
 	bus := &repairBus{Bus: op.Bus, s: o.simulation, old: letters[n], fate: fate}
 	op.Bus = bus
 	body := o.plan.message(r.id, o.plan.repairedPayload(r.id, r.repairs+1)).Body
-	progress, err := op.Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{letters[n].ID}}}, deadletter.ReplayOptions{Reason: "corrected", Body: body, ForgetSignals: true})
+	progress, err := op.Replay(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{letters[n].ID}}}, deadletter.ReplayOptions{Reason: "corrected", Body: body, ForgetSignals: true})
 	state.chosen.Store(r.id, time.Now())
 	o.note(fate, r.id, fmt.Sprintf("%+v %v", progress, err), 0)
 	if bus.lost {
@@ -151,14 +152,14 @@ func (o *advisedOperator) repairQueued(r taskReport) bool {
 }
 
 // lettersOf returns the dead letters of a task, or none after an error.
-func (s *simulation) lettersOf(ctx context.Context, op *operator.Operator, task string) []deadletter.Message {
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100)
+func (s *simulation) lettersOf(ctx context.Context, op *queues.Source, task string) []deadletter.Message {
+	letters, _ := firstLetters(ctx, op, deadletter.Filter{}, 100)
 	return slices.DeleteFunc(letters, func(l deadletter.Message) bool { return l.CorrelationID != task })
 }
 
 // repairBus delays or loses the message of a repair.
 type repairBus struct {
-	operator.Bus
+	queues.Bus
 	s    *simulation
 	old  deadletter.Message
 	fate string

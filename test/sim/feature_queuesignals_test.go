@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture/services"
 )
 
@@ -55,14 +57,14 @@ func (s *simulation) signalQueue(sent sentSignal, value string) (status int, det
 	conns, op := services.Open(s.Fixture, signalClient), s.taskOperator()
 	defer func() { _ = conns.Close(context.WithoutCancel(ctx), consoleTimeout) }() // a fault may have closed a connection
 	if op.Bus, op.Claims = conns.ServiceBus, conns.Cosmos.Claims(); !s.takesReplays() {
-		op.Source.RetryQueue = ""
+		op.From.RetryQueue = ""
 	}
-	r, err := op.Signal(ctx, s.claimID(sent.Task), operator.SignalRequest{Name: sent.Name, Value: []byte(value), Key: sent.Value, Force: sent.Malformed})
-	switch e, failed := errors.AsType[operator.SignalError](err); {
-	case failed && !e.Incomplete:
-		return http.StatusConflict, err.Error()
-	case errors.Is(err, operator.ErrNoTarget):
+	r, err := op.Signal(ctx, tasks.Ref{ID: s.claimID(sent.Task)}, tasks.SignalRequest{Name: sent.Name, Value: []byte(value), Key: sent.Value, Force: sent.Malformed})
+	switch kind := tasks.KindOf(err); {
+	case errors.Is(err, queues.ErrNoTarget):
 		return http.StatusBadRequest, err.Error()
+	case kind != 0 && kind != tasks.Incomplete && !errors.As(err, new(queues.UnreadError)) && !errors.Is(err, message.ErrUpgradeRequired):
+		return http.StatusConflict, err.Error()
 	case err != nil:
 		return http.StatusServiceUnavailable, err.Error()
 	case r.Repeated:

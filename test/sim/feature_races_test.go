@@ -53,7 +53,7 @@ func (s *simulation) deadLetterLeased(st step, op control.Op) {
 	r := s.slots[slotOf(op.Client)]
 	s.mu.Unlock()
 	s.pause(r, st.For)
-	stop := s.consume(tasks, delivery.Reject("Broken", "by somebody else"))
+	stop := s.consume(taskQueue, delivery.Reject("Broken", "by somebody else"))
 	// Send several duplicates, because a worker may receive some of them before the dead-lettering receiver does.
 	for range 3 {
 		s.repeatMessage(step{Kind: copies, Target: op.Key})

@@ -10,16 +10,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/azure/servicebus/amqpfilter"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture"
-
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 // The features that vary where and how tasks arrive in standalone mode. Without them, tasks are plain JSON messages
@@ -193,15 +194,24 @@ func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
 }
 
 // queueOperator returns the Operator that taskctl would use for a source.
-func (s *simulation) queueOperator(source decoder.Source) *operator.Operator {
-	return &operator.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
+func (s *simulation) queueOperator(source decoder.Source) *queues.Source {
+	return &queues.Source{From: source, Actor: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
 }
 
-// taskOperator returns the operator.Operator for the queue or subscription from which the workers receive tasks.
-func (s *simulation) taskOperator() *operator.Operator {
+// taskOperator returns the queues.Source for the queue or subscription from which the workers receive tasks.
+func (s *simulation) taskOperator() *queues.Source {
 	op := s.queueOperator(decoder.Source{Queue: message.Tasks})
 	if op.Consumer = message.Tasks; s.plan.has(subscriptions) {
-		op.Source = decoder.Source{Topic: shipping.Topic, Subscription: shipping.Subscription, RetryQueue: message.Tasks}
+		op.From = decoder.Source{Topic: shipping.Topic, Subscription: shipping.Subscription, RetryQueue: message.Tasks}
 	}
 	return op
+}
+
+// firstLetters returns the first page of a source's dead letters.
+func firstLetters(ctx context.Context, op *queues.Source, f deadletter.Filter, limit int) (letters []deadletter.Message, _ error) {
+	page, _, err := op.DeadLetters(ctx, f, "", limit)
+	for _, l := range page {
+		letters = append(letters, *l.Message)
+	}
+	return letters, err
 }

@@ -12,7 +12,7 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 )
 
 // The feature "started-tasks" calls Worker.Start for the tasks of an existing queue, in any format. The calls race with each other, a

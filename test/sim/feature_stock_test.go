@@ -6,7 +6,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 const stocks = "an event about stock"

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	brokeremulator "oneeffect/emulator/servicebus"
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 var (

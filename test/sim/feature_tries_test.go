@@ -12,9 +12,9 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // The feature "try-steps" runs workflows whose TryStep calls a text service that rejects, hangs and loses responses. The

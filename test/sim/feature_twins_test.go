@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // twins names the feature that sends one message several times, with different Subjects. Before -type-from is set,

@@ -11,8 +11,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
 )
 
 // workerSignals names the feature that signals the workflows of an existing queue with Worker.Signal, by business

@@ -8,7 +8,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/fleet/admission"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // A worker defers a forged message before it reads the claim, so the message that it finally rejects has another

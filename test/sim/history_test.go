@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	brokeremulator "oneeffect/emulator/servicebus"
-	"oneeffect/internal/service/embedded/bubble"
+	"oneeffect/internal/wiring/embedded/bubble"
 	"oneeffect/test/fixture"
 )
 

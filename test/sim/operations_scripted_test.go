@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/fleet/admission"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // operate posts an operator action, which must return 200 with the given text.

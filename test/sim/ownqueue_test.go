@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // This file has the downstream, the operator and the common check of the features "cron-schedule", "renamed-schedule" and "started-tasks".
@@ -77,15 +77,15 @@ func (s *simulation) attendGivenUp(queues ...string) {
 	defer cancel()
 	for _, queue := range queues {
 		op := s.queueOperator(decoder.Source{Queue: queue})
-		letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100)
+		letters, _ := firstLetters(ctx, op, deadletter.Filter{}, 100)
 		for _, l := range letters {
 			unfinished := l.Claim != nil && l.Claim.Status == claim.StatusInProgress
 			switch {
 			case l.Claim == nil, unfinished && l.Verdict == deadletter.Safe:
-				done, err := op.Replay(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised", ReplayDelay: s.pace.replaySettle})
+				done, err := op.Replay(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised", ReplayDelay: s.pace.replaySettle})
 				s.note("a given-up message is replayed", l.ClaimID, fmt.Sprint(undone(done, err)), 0)
 			case unfinished && l.Claim.InDoubt():
-				_, err := op.Cancel(ctx, l.Claim.ID, operator.CancelRequest{Reason: "given up"})
+				_, err := op.Cancel(ctx, tasks.Ref{ID: l.Claim.ID}, tasks.CancelRequest{Reason: "given up"})
 				s.note("a given-up task is cancelled", l.ClaimID, fmt.Sprint(err), 0)
 			}
 		}

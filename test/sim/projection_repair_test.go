@@ -9,8 +9,8 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 func (w *world) repairTo(l deadletter.Message, p posting) {
@@ -23,7 +23,7 @@ func (w *world) repairTo(l deadletter.Message, p posting) {
 func (w *world) receiptsOf(key string) string {
 	fleet, err := w.db.Fleet(w.t.Context())
 	w.Must(err)
-	found, err := operator.Find(w.t.Context(), w.db.Finder(), fleet.Setups(), key)
+	found, err := queues.Find(w.t.Context(), w.db.Finder(), fleet.Setups(), key)
 	w.Must(err)
 	var rows []string
 	for _, f := range found {

@@ -18,10 +18,10 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/projector"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/projectorsvc"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/projectorsvc"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )

@@ -8,8 +8,9 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // A projection rejects an event twice. Then -type-from is set, which changes the event's key, but the two dead letters
@@ -127,12 +128,12 @@ func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) {
 func (w *world) replayDead(body []byte) (refused error) {
 	fleet, err := w.db.Fleet(w.t.Context())
 	w.Must(err)
-	op := operator.Operator{Source: ordersQueue, Name: "operator", Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Fleet: fleet, Timeout: time.Minute}
-	page, _, err := op.Page(w.t.Context(), deadletter.Filter{}, "", 1)
+	op := &queues.Source{From: ordersQueue, Actor: "operator", Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Fleet: fleet, Timeout: time.Minute}
+	page, err := firstLetters(w.t.Context(), op, deadletter.Filter{}, 1)
 	if len(page) == 0 {
 		return err
 	}
-	a := operator.Action{Report: func(r operator.Result, _ deadletter.Progress) { refused = r.Err }}
+	a := tasks.Action{Report: func(r tasks.Result, _ deadletter.Progress) { refused = r.Err }}
 	a.IDs = []string{page[0].ID}
 	_, err = op.Replay(w.t.Context(), a, deadletter.ReplayOptions{Body: body})
 	w.drain(ordersQueue)

@@ -10,9 +10,9 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/constraints"
-	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/service/projectorsvc"
+	"oneeffect/internal/wiring/constraints"
+	"oneeffect/internal/wiring/inventory"
+	"oneeffect/internal/wiring/projectorsvc"
 )
 
 const reservations = inventory.Topic + "/subscriptions/" + inventory.Subscription

@@ -10,8 +10,9 @@ import (
 	"oneeffect/client"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/operate/advice"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/advice"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 const checkAdvice = "ADVICE" // checks that an operator who follows oneeffect's advice gets the result that the advice states
@@ -68,7 +69,7 @@ func (s *simulation) checkQueuedAdvice(ctx context.Context, l deadletter.Message
 		return
 	}
 	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
-	situation := advice.OfClaim(stored, advice.Letters{}, advice.Source{Circumstances: claim.Circumstances{Now: time.Now()}})
+	situation := advice.OfClaim(stored, tasks.Letters{}, tasks.Conditions{Circumstances: claim.Circumstances{Now: time.Now()}})
 	waits := slices.ContainsFunc(situation.Advise(), func(step advice.Step) bool { return step.When == advice.RunQueued })
 	switch c := stored.Claim; {
 	case c.Status == claim.StatusFailed && c.Run < run && l.Claim.Status == claim.StatusFailed:

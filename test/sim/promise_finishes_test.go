@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // checkFinishes names the check that every task finishes once the faults stop. A task whose only message was lost
@@ -71,10 +71,10 @@ func (s *simulation) discardReplaced() {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	op := s.taskOperator()
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next search tries again
+	letters, _ := firstLetters(ctx, op, deadletter.Filter{}, 100) // after an error, the next search tries again
 	for _, l := range letters {
 		if l.Verdict == deadletter.Inert && (deadLetter{Message: l}).remoteness() == 2 && s.strandedAfterRepair(l.CorrelationID) {
-			_, _ = op.Discard(ctx, operator.Action{Selection: operator.Selection{IDs: []string{l.ID}}})
+			_, _ = op.Discard(ctx, tasks.Action{Selection: tasks.Selection{IDs: []string{l.ID}}})
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/core/wire"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // checkResolved names the check for a step that an operator has resolved and a worker has then compensated. The
@@ -118,8 +118,8 @@ func (o *advisedOperator) previewDiscard(id string) (skipped []string, selected 
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	_, err := o.taskOperator().Discard(ctx, operator.Action{DryRun: true, Report: func(r operator.Result, _ deadletter.Progress) {
-		if r.CorrelationID == id && r.Claim != nil {
+	_, err := o.taskOperator().Discard(ctx, tasks.Action{DryRun: true, Report: func(r tasks.Result, _ deadletter.Progress) {
+		if r.Message.CorrelationID == id && r.Message.Claim != nil {
 			if selected = true; r.Outcome == deadletter.Skipped {
 				skipped = append(skipped, r.Why)
 			}

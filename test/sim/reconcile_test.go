@@ -34,15 +34,15 @@ func (w *world) consume(from servicebus.Receiver, as delivery.Settlement) (stop 
 }
 
 var (
-	tasks  = servicebus.Receiver{Queue: message.Tasks}
-	events = servicebus.Receiver{Topic: message.TaskEvents, Subscription: message.Orchestrator}
+	taskQueue = servicebus.Receiver{Queue: message.Tasks}
+	events    = servicebus.Receiver{Topic: message.TaskEvents, Subscription: message.Orchestrator}
 )
 
 // lose removes the task's message, as a purge does.
 func (w *world) lose(id string) {
 	w.t.Helper()
 	from := w.hub.Last()
-	stop := w.consume(tasks, delivery.Done())
+	stop := w.consume(taskQueue, delivery.Done())
 	w.after(from, "the message is lost", func(e control.Event) bool {
 		return onBroker("settled", message.Tasks, id)(e) && e.Client == "test"
 	})
@@ -52,7 +52,7 @@ func (w *world) lose(id string) {
 // exhaustDeliveries abandons the task's message until the broker dead-letters it.
 func (w *world) exhaustDeliveries(id string) {
 	w.t.Helper()
-	stop := w.consume(tasks, delivery.Redeliver())
+	stop := w.consume(taskQueue, delivery.Redeliver())
 	dead := w.until("the broker dead-letters the message", onBroker("dead-lettered", message.Tasks, id))
 	if dead.Reason != "MaxDeliveryCountExceeded" {
 		w.t.Errorf("dead-lettered for %q", dead.Reason)

@@ -7,7 +7,7 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/fixture"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	brokeremulator "oneeffect/emulator/servicebus"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
 )
 
 // simulation is one run of the whole system with the tasks and faults of a generated plan.

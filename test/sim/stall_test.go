@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/internal/service/embedded/bubble"
+	"oneeffect/internal/wiring/embedded/bubble"
 )
 
 var (

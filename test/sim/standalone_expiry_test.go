@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks/deadletter"
 )
 
 // The first call is throttled for twelve minutes, but the message's TTL is five minutes. The task must not run

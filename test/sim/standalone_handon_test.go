@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 var handOnSources = map[string]decoder.Source{"queue": ordersQueue, "sessions": sessionQueue, "retry queue": shipping, "in place": billing}

@@ -7,8 +7,8 @@ import (
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 )
 
 // A dead letter that another tool resubmits under a new MessageId still belongs to its original claim
@@ -62,7 +62,7 @@ func TestStandaloneRepair_DoesNotMoveAnAppliedEvent(t *testing.T) {
 		w.book(posting{For: "2", Account: "a", Cents: 20})
 		w.book(overdraft)
 
-		var in operator.Inspector
+		var in queues.Inspector
 		w.Must(in.SearchReceipts(t.Context(), w.db.Finder(), []delivery.Dead{seenEarlier.Dead}))
 		if l, err := in.Inspect(t.Context(), seenEarlier.Dead, w.hub.Now()); err != nil || l.Verdict != deadletter.AlreadyDone || l.Repairable() == nil {
 			t.Errorf("after a duplicate: %q, %v", l.Verdict, err)

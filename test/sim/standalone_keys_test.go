@@ -13,9 +13,9 @@ import (
 	"oneeffect"
 	"oneeffect/internal/azure/servicebus/amqpfilter"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/amqpvalue"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/amqpvalue"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/test/fixture"
 )
 

@@ -14,11 +14,11 @@ import (
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 	"oneeffect/test/fixture"
 )
 
@@ -187,7 +187,7 @@ func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world
 		w.ordersWorker("worker-2", letterThenCustomer)
 		time.Sleep(time.Minute)
 		test(w, func(consumer string) (letters []deadletter.Message) {
-			in := operator.Inspector{Claims: w.db.Claims(), Consumer: consumer}
+			in := queues.Inspector{Claims: w.db.Claims(), Consumer: consumer}
 			dead, err := w.bus.DeadLetters("orders").Browse(t.Context(), 0, 10)
 			err = cmp.Or(err, in.Search(t.Context(), w.db.Claims(), dead))
 			for _, d := range dead {

@@ -16,9 +16,9 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/wire"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"

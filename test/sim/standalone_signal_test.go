@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -14,19 +13,19 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/shape"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/api"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // approvals is a test fixture for a workflow that waits for a number of signals, and then ships the order "a".
 type approvals struct {
 	*world
 	source  decoder.Source
-	op      *operator.Operator
+	op      *queues.Source
 	waits   int
 	timeout time.Duration
 
@@ -37,7 +36,7 @@ type approvals struct {
 
 func inApprovals(t *testing.T, source decoder.Source, test func(t *testing.T, a *approvals)) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
-		op := &operator.Operator{Source: source, Name: "ada", Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Timeout: storeTimeout}
+		op := &queues.Source{From: source, Actor: "ada", Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Timeout: storeTimeout}
 		test(t, &approvals{world: w, source: source, op: op, waits: 1, timeout: 50 * time.Minute})
 	})
 }
@@ -83,7 +82,7 @@ func (a *approvals) order() {
 func (a *approvals) id() string { return decoder.ClaimID(a.source.Consumer(), "order", "a") }
 
 func (a *approvals) trySignal(key, value string) error {
-	_, err := a.op.Signal(a.t.Context(), a.id(), operator.SignalRequest{Name: "approval", Key: key, Value: []byte(value)})
+	_, err := a.op.Signal(a.t.Context(), tasks.Ref{ID: a.id()}, tasks.SignalRequest{Name: "approval", Key: key, Value: []byte(value)})
 	return err
 }
 
@@ -192,7 +191,7 @@ func TestQueueSignal_IsWithheldFromARepairedPayload(t *testing.T) {
 		a.resubmit(a.source, a.inspectDead("orders")[0], deadletter.ReplayOptions{Body: []byte(`{"for":"a","street":"B"}`), ForgetSignals: true})
 		time.Sleep(time.Minute)
 		a.want(claim.StatusInProgress, "1")
-		if w := api.ViewOfClaim(new(a.claim(a.id())), time.Time{}).Warnings; len(w) != 1 || !strings.Contains(w[0], "send it again") {
+		if w := tasks.OfClaim(claim.Stored{Claim: a.claim(a.id())}, time.Time{}).Warnings; len(w) != 1 || !strings.Contains(w[0], "send it again") {
 			t.Errorf("warnings after the repair: %q", w)
 		}
 		if err := a.trySignal("first", "1"); err == nil || !strings.Contains(err.Error(), "before the payload was repaired") {
@@ -215,7 +214,7 @@ func TestQueueSignal_IsFinishedByARepeat(t *testing.T) {
 				a.order()
 				rule.Name = "outage"
 				a.Arm(rule)
-				if e, _ := errors.AsType[operator.SignalError](a.trySignal("first", "1")); !e.Incomplete {
+				if e := tasks.ErrorOf(a.trySignal("first", "1")); e.Kind != tasks.Incomplete {
 					t.Fatalf("got %+v, want an incomplete signal", e)
 				}
 				a.Must(a.hub.Disarm(rule.Name))
@@ -247,7 +246,7 @@ func TestQueueSignal_ReachesAClaimUnderItsFormerID(t *testing.T) {
 		time.Sleep(time.Minute)
 		fleet, err := a.db.Fleet(t.Context())
 		a.Must(err)
-		if found, err := operator.Find(t.Context(), a.db.Finder(), fleet.Setups(), "a"); err != nil || len(found) != 1 || found[0].Claim.Claim.ID != a.id() {
+		if found, err := queues.Find(t.Context(), a.db.Finder(), fleet.Setups(), "a"); err != nil || len(found) != 1 || found[0].Claim.Claim.ID != a.id() {
 			t.Fatalf("found %+v, %v", found, err)
 		}
 		a.signal("first", "1")
@@ -276,7 +275,7 @@ func TestQueueSignal_IsNoticedSoonAfterTheSubscriptionGetsARetryQueue(t *testing
 		stop := a.worker("worker-1")
 		a.order()
 		stop()
-		a.source, a.op.Source = shipping, shipping
+		a.source, a.op.From = shipping, shipping
 		a.worker("worker-2")
 		time.Sleep(2 * time.Minute)
 		a.signal("first", "1")
@@ -294,7 +293,7 @@ func TestQueueSignal_WarnsOfASecondSignal(t *testing.T) {
 		stop()
 		a.signal("first", "1")
 		for _, value := range []string{"1", "2"} {
-			r, err := a.op.Signal(t.Context(), a.id(), operator.SignalRequest{Name: "approval", Value: []byte(value)})
+			r, err := a.op.Signal(t.Context(), tasks.Ref{ID: a.id()}, tasks.SignalRequest{Name: "approval", Value: []byte(value)})
 			if err != nil || !strings.Contains(r.Warning, "this wait will not read") {
 				t.Errorf("the value %s after 1: warning %q, %v", value, r.Warning, err)
 			}

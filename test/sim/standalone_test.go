@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
@@ -267,7 +267,7 @@ func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
 		duplicate := w.wantDead("orders", deadletter.Safe)[0].Dead
 		w.hub.Jump(decoder.MaxAge + time.Hour)
 		duplicate.OriginalEnqueuedAt = w.hub.Now()
-		if l, err := (&operator.Inspector{Claims: w.db.Claims()}).Inspect(t.Context(), duplicate, w.hub.Now()); err != nil || l.Verdict != deadletter.HorizonExpired {
+		if l, err := (&queues.Inspector{Claims: w.db.Claims()}).Inspect(t.Context(), duplicate, w.hub.Now()); err != nil || l.Verdict != deadletter.HorizonExpired {
 			t.Errorf("got %q, %v", l.Verdict, err)
 		}
 	})

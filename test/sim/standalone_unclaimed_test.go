@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
@@ -69,16 +69,16 @@ func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
 				w.exhaust(letter("7"))
 				fleet, err := w.db.Fleet(t.Context())
 				w.Must(err)
-				op := operator.Operator{Source: ordersQueue, Bus: w.bus, Claims: w.db.Claims(), Fleet: fleet, Timeout: storeTimeout}
-				letters, _, err := op.Page(t.Context(), deadletter.Filter{Reason: "MaxDeliveryCountExceeded", Type: "letter.print", Key: cmp.Or(tt.key, "7")}, "", 10)
+				op := &queues.Source{From: ordersQueue, Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Fleet: fleet, Timeout: storeTimeout}
+				letters, err := firstLetters(t.Context(), op, deadletter.Filter{Reason: "MaxDeliveryCountExceeded", Type: "letter.print", Key: cmp.Or(tt.key, "7")}, 10)
 				if err != nil || len(letters) != 1 || letters[0].Verdict != tt.want {
 					t.Fatalf("want %q: %+v, %v", tt.want, letters, err)
 				}
 				if name != unstarted {
 					return
 				}
-				if byKey, err := op.WithKey(t.Context(), "7", nil, 10); err != nil || len(byKey) != 1 || byKey[0].Repairable() == nil {
-					t.Errorf("by key, and not repairable: %+v, %v", byKey, err)
+				if byKey := op.Lookup(t.Context(), "7", 0, true); byKey.Err != nil || len(byKey.Letters) != 1 || byKey.Letters[0].Message.Repairable() == nil {
+					t.Errorf("by key, and not repairable: %+v", byKey)
 				}
 				w.standaloneWorker("worker-2", ordersQueue)
 				if _, err := letters[0].Replay(deadletter.ReplayOptions{}); err == nil {

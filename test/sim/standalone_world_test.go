@@ -12,11 +12,11 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/deadletter"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -136,7 +136,7 @@ func (w *world) inspectDead(entity string) (letters []deadletter.Message) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	inspector := &operator.Inspector{Claims: w.db.Claims()}
+	inspector := &queues.Inspector{Claims: w.db.Claims()}
 	w.Must(inspector.SearchReceipts(w.t.Context(), w.db.Finder(), dead))
 	for _, d := range dead {
 		l, err := inspector.Inspect(w.t.Context(), d, w.hub.Now())

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 // workerGrace is the workers' shutdown grace period. It is long enough for one call, but not for two.

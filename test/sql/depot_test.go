@@ -16,7 +16,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/sqltx"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"

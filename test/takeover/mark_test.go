@@ -11,22 +11,23 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture"
 )
 
 var keys = flag.Int("keys", 300, "number of keys to mark under throttling")
 
-func mark(f *fixture.Fixture, db *cosmos.Database, n int) operator.Marks {
-	r := operator.MarkRequest{Setup: registry.Setup{Format: "json", Key: ".body.id", TypeFrom: ".body.type", Consumer: "orders"}, MessageType: "ship"}
+func mark(f *fixture.Fixture, db *cosmos.Database, n int) queues.Marks {
+	r := queues.MarkRequest{Setup: registry.Setup{Format: "json", Key: ".body.id", TypeFrom: ".body.type", Consumer: "orders"}, MessageType: "ship"}
 	for i := range n {
 		r.Keys = append(r.Keys, strconv.Itoa(i))
 	}
-	op := &operator.Operator{Source: decoder.Source{Queue: "orders"}, Claims: db.Claims(), Records: db.Finder(), Timeout: 5 * time.Second}
-	marks, err := op.MarkDone(f.Context(), db.Finder(), r)
+	op := &queues.Source{From: decoder.Source{Queue: "orders"}, Claims: db.Claims(), Records: db.Finder(), Timeout: 5 * time.Second}
+	marks, err := op.MarkDone(f.Context(), r)
 	f.Must(err)
 	return marks
 }
@@ -72,8 +73,8 @@ func TestMarkDone_OutlastsThrottlingAndLostResponses(t *testing.T) {
 			t.Errorf("got %+v, want %d marked", marks, *keys)
 		}
 		exported := map[string]bool{}
-		f.Must(operator.EachTask(t.Context(), db.Finder(), "orders", operator.TaskFilter{}, func(r operator.TaskRow) error {
-			if exported[r.Key] = true; len(exported) == 1 {
+		f.Must(queues.EachClaim(t.Context(), db.Finder(), "orders", tasks.Filter{}, func(s claim.Stored) error {
+			if exported[s.Claim.Origin.Key] = true; len(exported) == 1 {
 				throttle("query", 30, 0)
 			}
 			return nil

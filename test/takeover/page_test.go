@@ -15,9 +15,10 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/operate/operator"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/taskctl/cli"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/ui/cli"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
@@ -89,7 +90,7 @@ func newTeam(t *testing.T, language string) *team {
 }
 
 func (m *team) switchOver() (stopWorker func()) {
-	var waiting operator.Census
+	var waiting queues.Census
 	m.follow("taskctl peek --queue orders .* -o json", &waiting)
 	doubtful := m.deadOrders()
 	for _, e := range waiting.Examples {
@@ -126,11 +127,11 @@ func (m *team) rollBack() {
 	m.Must(m.send("new2"))
 	m.run(nil, "dead-letters", "replay", "--queue=orders", "--key=rejected2", "--reason=corrected")
 	m.await("the retry and the replay have completed", func() bool {
-		return !slices.ContainsFunc(m.unfinished(), func(task operator.TaskRow) bool { return task.Key == "busy2" || task.Key == "rejected2" })
+		return !slices.ContainsFunc(m.unfinished(), func(task tasks.Row) bool { return task.Key == "busy2" || task.Key == "rejected2" })
 	})
 	m.run(nil, "dead-letters", "replay", "--queue=orders", "--key="+declinedThenBusy, "--reason=corrected")
 	m.await("the replay is throttled", func() bool {
-		return slices.ContainsFunc(m.unfinished(), func(task operator.TaskRow) bool { return task.Key == declinedThenBusy && task.Waiting == "retrying" })
+		return slices.ContainsFunc(m.unfinished(), func(task tasks.Row) bool { return task.Key == declinedThenBusy && task.Waiting == "retrying" })
 	})
 	m.finishByHand()
 	m.expectSettled()
@@ -143,15 +144,15 @@ func (m *team) rollBack() {
 	}
 }
 
-func (m *team) unfinished() []operator.TaskRow {
-	var list operator.TaskList
+func (m *team) unfinished() []tasks.Row {
+	var list tasks.Page
 	m.follow("taskctl list .* RUNNING", &list)
 	return list.Tasks
 }
 
 func (m *team) expectSettled() {
 	m.t.Helper()
-	var waiting operator.Census
+	var waiting queues.Census
 	m.follow("taskctl peek --queue orders .* --limit", &waiting)
 	if left := m.unfinished(); len(left) > 0 || waiting.Copies > 0 || waiting.Messages == 0 {
 		m.t.Fatalf("got the tasks %+v, and %d copies among %d messages; want only new orders", left, waiting.Copies, waiting.Messages)
@@ -178,12 +179,12 @@ func (m *team) finishByHand() {
 }
 
 func (m *team) handOver() {
-	var finished operator.TaskList
+	var finished tasks.Page
 	m.follow("taskctl list .* COMPLETED", &finished)
 	for _, task := range finished.Tasks {
 		m.finished.Store(task.Key, true)
 	}
-	var retries operator.Census
+	var retries queues.Census
 	if m.follow("taskctl peek --queue orders-retry", &retries); retries.Copies == 0 {
 		m.t.Errorf("got %+v, want the throttled order's retry", retries)
 	}
@@ -303,7 +304,7 @@ func (m *team) awaitIdle() {
 		m.awaitShipped(id.(string))
 	}
 	m.await("the queues are empty", func() bool {
-		var waiting, retries operator.Census
+		var waiting, retries queues.Census
 		m.follow("taskctl peek", &waiting)
 		m.follow("taskctl peek --queue orders-retry", &retries)
 		return waiting.Messages+retries.Messages == 0

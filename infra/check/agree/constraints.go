@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// set is one setting's name and value, in the JSON form that internal/service/constraints decodes.
+// set is one setting's name and value, in the JSON form that internal/wiring/constraints decodes.
 type set struct {
 	Name  string
 	Value any
@@ -16,7 +16,7 @@ type set struct {
 
 type group map[string]any
 
-// constraints checks each deployment target's settings against internal/service/constraints. Every constraint must be
+// constraints checks each deployment target's settings against internal/wiring/constraints. Every constraint must be
 // satisfied, and none may be left unchecked.
 func (w *world) constraints() error {
 	for _, t := range w.targets {

@@ -49,7 +49,7 @@ func (w *world) images() error {
 // programs checks that the Dockerfile builds existing packages, sets the version variable, and uses the same
 // Go version as the GitHub workflows.
 func (w *world) programs(dockerfile string) {
-	if m := stamped.FindStringSubmatch(dockerfile); m == nil || !strings.Contains(w.text("internal/service/process"), "//go:linkname version "+m[1]+"\n") {
+	if m := stamped.FindStringSubmatch(dockerfile); m == nil || !strings.Contains(w.text("internal/wiring/process"), "//go:linkname version "+m[1]+"\n") {
 		w.problem("Dockerfile", "the build does not set the version variable: %v", m)
 	}
 	_, packages, _ := strings.Cut(dockerfile, "-o /out/")

@@ -55,8 +55,8 @@ func (w *world) containers() error {
 func (w *world) accounts() error {
 	for _, r := range OfType(w.resources, "databaseAccounts") {
 		p := at(r.Body, "properties")
-		w.same(storeFile, "defaultConsistencyLevel", text(p, "consistencyPolicy", "defaultConsistencyLevel"), "internal/service/constraints (H28)", "Session")
-		w.same(storeFile, "enableMultipleWriteLocations", text(p, "enableMultipleWriteLocations"), "internal/service/constraints (H28)", "false")
+		w.same(storeFile, "defaultConsistencyLevel", text(p, "consistencyPolicy", "defaultConsistencyLevel"), "internal/wiring/constraints (H28)", "Session")
+		w.same(storeFile, "enableMultipleWriteLocations", text(p, "enableMultipleWriteLocations"), "internal/wiring/constraints (H28)", "false")
 		w.same(storeFile, "disableLocalAuth", text(p, "disableLocalAuth"), "the requirements", "true")
 	}
 	for _, r := range OfType(w.resources, "namespaces") {

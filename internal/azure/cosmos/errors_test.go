@@ -20,7 +20,7 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // respondWith responds to every item operation with a status, and forwards other

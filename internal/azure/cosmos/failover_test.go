@@ -19,7 +19,7 @@ import (
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 const west, east = "west.example", "east.example"

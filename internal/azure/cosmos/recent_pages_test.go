@@ -10,13 +10,14 @@ import (
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // pages follows a list to its end, and returns its claim ids and how many pages reached the limit of cost.
-func (w *world) pages(f operator.TaskFilter) (ids []string, cut int) {
+func (w *world) pages(f tasks.Filter) (ids []string, cut int) {
 	for more := true; more; more = f.After != "" {
-		list, err := operator.Recent(w.Context(), w.db.Finder(), "orders", f)
+		list, err := queues.Recent(w.Context(), w.db.Finder(), "orders", f)
 		w.Must(err)
 		if len(list.Tasks) > f.Limit || list.More != (list.Next != "") || list.More && list.Next == f.After {
 			w.t.Fatalf("%+v: got %+v", f, list)
@@ -49,9 +50,9 @@ func TestRecent_PagesNeitherSkipNorRepeat(t *testing.T) {
 			}
 			time.Sleep(time.Duration(burst) * time.Second)
 		}
-		compare := func(f operator.TaskFilter) (cut int) {
+		compare := func(f tasks.Filter) (cut int) {
 			var all []claim.Position
-			w.Must(operator.EachClaim(w.Context(), w.db.Finder(), "orders", f, func(s claim.Stored) error {
+			w.Must(queues.EachClaim(w.Context(), w.db.Finder(), "orders", f, func(s claim.Stored) error {
 				all = append(all, s.Position())
 				return nil
 			}))
@@ -63,14 +64,14 @@ func TestRecent_PagesNeitherSkipNorRepeat(t *testing.T) {
 			return cut
 		}
 		account := map[string]string{"account": "1"}
-		compare(operator.TaskFilter{Limit: 50})
-		compare(operator.TaskFilter{Limit: 150})
-		compare(operator.TaskFilter{Limit: 30, Labels: account})
-		compare(operator.TaskFilter{Limit: 9, Since: start.Add(111500 * time.Millisecond), Until: start.Add(140 * time.Second)})
-		compare(operator.TaskFilter{Limit: 20, Types: []string{"t1"}, Until: start.Add(1001 * time.Millisecond)})
+		compare(tasks.Filter{Limit: 50})
+		compare(tasks.Filter{Limit: 150})
+		compare(tasks.Filter{Limit: 30, Labels: account})
+		compare(tasks.Filter{Limit: 9, Since: start.Add(111500 * time.Millisecond), Until: start.Add(140 * time.Second)})
+		compare(tasks.Filter{Limit: 20, Types: []string{"t1"}, Until: start.Add(1001 * time.Millisecond)})
 
 		w.Cosmos.SurchargeQueries(100)
-		if cut := compare(operator.TaskFilter{Limit: 100, Labels: account}); cut == 0 {
+		if cut := compare(tasks.Filter{Limit: 100, Labels: account}); cut == 0 {
 			t.Error("no page reached its limit of cost")
 		}
 	})

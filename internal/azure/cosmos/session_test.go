@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 const sessionHeader = "X-Ms-Session-Token"

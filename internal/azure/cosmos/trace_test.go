@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
-	"oneeffect/internal/service/telemetry"
+	"oneeffect/internal/wiring/inventory"
+	"oneeffect/internal/wiring/telemetry"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"oneeffect/internal/queue/amqpvalue"
-	"oneeffect/internal/queue/content"
+	"oneeffect/internal/decode/amqpvalue"
+	"oneeffect/internal/decode/content"
 )
 
 // anyBodyOf returns the body of a message that another system has sent. Besides binary data, it accepts an empty

@@ -17,8 +17,8 @@ import (
 	"oneeffect/internal/azure/servicebus/safesdk"
 	"oneeffect/internal/azure/watchdog"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/amqpvalue"
 )
 
 const (

@@ -23,9 +23,9 @@ import (
 
 	"oneeffect/emulator/door"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/amqpvalue"
-	"oneeffect/internal/service/embedded"
+	"oneeffect/internal/wiring/embedded"
 	"oneeffect/test/fixture"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"oneeffect/internal/azure/nullable"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/amqpvalue"
 )
 
 // metadataOf reads what a message carries in addition to its body.

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/azure/nullable"
 	"oneeffect/internal/azure/servicebus/safesdk"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/amqpvalue"
 )
 
 // SendMessage is like Send, but for a user's message, which it does not modify. The error wraps

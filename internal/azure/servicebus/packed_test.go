@@ -12,7 +12,7 @@ import (
 
 	"oneeffect/internal/azure/servicebus/amqpfilter"
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/queue/amqpvalue"
+	"oneeffect/internal/decode/amqpvalue"
 )
 
 func symbolOf(size int) string {

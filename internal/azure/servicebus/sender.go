@@ -13,8 +13,8 @@ import (
 
 	"oneeffect/internal/azure/nullable"
 	"oneeffect/internal/azure/servicebus/safesdk"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/amqpvalue"
 )
 
 // Sender sends to one queue or topic. It is safe for concurrent use.

@@ -8,7 +8,7 @@ import (
 
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/delivery"
-	"oneeffect/internal/service/telemetry"
+	"oneeffect/internal/wiring/telemetry"
 )
 
 // disabledTelemetry returns a function that makes every telemetry call of one delivery and one send.

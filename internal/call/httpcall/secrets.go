@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // Mask is the text that replaces a secret, if the secret has no name to show instead.

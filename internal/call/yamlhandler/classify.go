@@ -11,8 +11,8 @@ import (
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // receive reads a response. Set "evaluated" if jq expressions will read the response: receive then adds it to "in",

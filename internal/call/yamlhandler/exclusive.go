@@ -10,8 +10,8 @@ import (
 
 	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // exampleKey works for an id that is a string or a number.

@@ -13,8 +13,8 @@ import (
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // Form is the format in which an idempotency key is sent: bare, quoted or as a UUID.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // breaksEvaluator is a jq expression that makes package jq panic, by misusing its internal function _required.

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // labelInputs has no field of the message, because a start or a parent stores the labels without one.

@@ -5,8 +5,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"oneeffect/internal/queue/content"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/content"
+	"oneeffect/internal/decode/jq"
 )
 
 // limitInputs are the fields that are known before a task's claim is read.

@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/shape"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // Options are the handlers' dependencies.

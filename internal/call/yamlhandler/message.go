@@ -3,9 +3,9 @@ package yamlhandler
 import (
 	"slices"
 
+	"oneeffect/internal/decode/content"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/content"
-	"oneeffect/internal/queue/jq"
 )
 
 // noteMessageFields records which fields of the task's message e reads, such as .subject. A handler's input has only

@@ -18,8 +18,8 @@ import (
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 type pollEntry struct {

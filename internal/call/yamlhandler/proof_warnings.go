@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"oneeffect/internal/call/httpcall"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // usualGatewayError is a sample error body, with the fields that RFC 9457, API Management and other gateways use.

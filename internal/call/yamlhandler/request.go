@@ -13,9 +13,9 @@ import (
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/content"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/content"
-	"oneeffect/internal/queue/jq"
 )
 
 // input is the object that a handler's jq expressions are evaluated on.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 const (

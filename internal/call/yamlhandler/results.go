@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/shape"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // reader reports whether a later step may read the given part of a step's result. For example, the path

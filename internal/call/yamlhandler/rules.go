@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/call/httpcall"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 type responseEntry struct {

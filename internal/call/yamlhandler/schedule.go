@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/cron"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 const quoteCron = `put the cron expression in quotes, as in schedule: { cron: "0,30 * * * *", missed: all }`

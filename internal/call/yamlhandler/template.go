@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"oneeffect/internal/call/httpcall"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // template is text with embedded {{ expressions }}.

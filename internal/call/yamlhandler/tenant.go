@@ -6,7 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // tenants compiles limits.tenant, and returns nil if the handler has none.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 )
 
 // textTemplate is the body that request.text declares.

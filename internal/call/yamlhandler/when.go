@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/queue/content"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/content"
+	"oneeffect/internal/decode/jq"
 )
 
 // whenInputs are the fields that a step's "when" condition can read. It cannot read .key or .firstCallAt: a replay can

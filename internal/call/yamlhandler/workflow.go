@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/jq"
 )
 
 // isWorkflow reports whether the handler must run as a workflow, because a step has a "when", "compensate" or

@@ -39,8 +39,8 @@ func (c *Claim) FailedAfterTries() bool {
 	return c != nil && c.Status == StatusFailed && c.Effect() == journal.EffectPartial && c.OnlyTried()
 }
 
-// reasonCancelled is the reason of the Failure that stores the effect of an erased task which has never failed.
-const reasonCancelled = "Cancelled"
+// ReasonCancelled is the reason of the Failure that stores the effect of an erased task which has never failed.
+const ReasonCancelled = "Cancelled"
 
 // StopForErase decides on the first write of an erase, which cancels a failed task (C35). age is the time since the
 // claim's last write.
@@ -80,7 +80,7 @@ func Erase(c Claim, age time.Duration, e Erasure) (next Claim, write bool, err e
 	}
 	// Without a journal, every release reads the effect from the failure.
 	if c.Status == StatusCancelled && (c.Failure != nil || c.Effect() != journal.EffectNone) {
-		next.Failure = &journal.Failure{Reason: cmp.Or(c.Failure, &journal.Failure{Reason: reasonCancelled}).Reason, Outcome: c.Effect()}
+		next.Failure = &journal.Failure{Reason: cmp.Or(c.Failure, &journal.Failure{Reason: ReasonCancelled}).Reason, Outcome: c.Effect()}
 	}
 	if by := c.Cancellation; by != nil {
 		next.Cancellation = &Cancellation{By: by.By, At: by.At, IdleSeconds: by.IdleSeconds, DoneElsewhere: by.DoneElsewhere}

@@ -44,14 +44,6 @@ func (c *Claim) exclude(wait journal.ExclusionWait) Waiting {
 // Excluded reports whether the task waits for its exclusive key, as Exclusion.Wait describes. c may be nil.
 func (c *Claim) Excluded() bool { return c != nil && c.Phase() == PhaseExcluded }
 
-// WaitsUntil returns when the task's wait for its exclusive key times out, or else Claim.NotBefore.
-func (c *Claim) WaitsUntil() time.Time {
-	if c.Excluded() {
-		return c.Exclusion.Wait.Until
-	}
-	return c.NotBefore
-}
-
 // HalfDone reports whether the task has failed with a partial or unknown effect. Such a task keeps its exclusive key.
 func (c *Claim) HalfDone() bool {
 	return c.Status == StatusFailed && c.Effect() != journal.EffectNone && c.Effect() != journal.EffectCompensated

@@ -19,11 +19,3 @@ func (l *Lease) ProgressUnsaved() bool {
 // RenewEarly renews the lease now, to store its progress. It gives up after the time of one operation, because the write
 // of a call's outcome may be waiting for it.
 func (l *Lease) RenewEarly() { l.renewWithin(l.manager.Timeout) }
-
-// ProgressJSON returns the task's progress, or nil if it has none.
-func (c *Claim) ProgressJSON() []byte {
-	if c.Progress == "" {
-		return nil
-	}
-	return []byte(c.Progress)
-}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/cron"
-	"oneeffect/internal/queue/jq"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/test/support/prose"
 )
 

@@ -8,7 +8,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/projector"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/sdk/metric"

@@ -10,7 +10,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // Invariant projector/P1: a message is completed only after its event's receipt is stored.

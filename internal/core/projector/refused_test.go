@@ -9,7 +9,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )

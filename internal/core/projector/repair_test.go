@@ -5,7 +5,7 @@ import (
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/projector"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/fixture"
 
 	"go.opentelemetry.io/otel/metric/noop"

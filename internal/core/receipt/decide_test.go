@@ -8,7 +8,7 @@ import (
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"github.com/go-json-experiment/json/jsontext"
 )

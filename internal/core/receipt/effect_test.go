@@ -10,7 +10,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"github.com/go-json-experiment/json/jsontext"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/fixture"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 )
 
 // arrival is one delivery of a reservation. Two equal arrivals are the same event.

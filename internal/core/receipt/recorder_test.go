@@ -14,7 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )

@@ -11,7 +11,7 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"

@@ -19,6 +19,7 @@ const (
 	FieldForce  = "force"
 
 	FieldForgetSignals = "forgetSignals"
+	FieldEarly         = "early"
 )
 
 type fixError struct {

@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/worker"
+	"oneeffect/internal/decode/former"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/former"
 )
 
 var succeeded, timedOut, rejected = worker.Succeeded, worker.TimedOut, worker.Rejected

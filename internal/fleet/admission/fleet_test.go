@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/admission"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 const checked = nonIdempotent + "  health: http://api.example/health\n"

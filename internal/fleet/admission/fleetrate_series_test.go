@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/wiring/workersvc"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

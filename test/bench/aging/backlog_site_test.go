@@ -16,10 +16,10 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/embedded"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/embedded"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )

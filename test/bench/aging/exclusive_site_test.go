@@ -17,7 +17,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/azure/cosmos"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
 )
 

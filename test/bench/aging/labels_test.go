@@ -9,7 +9,8 @@ import (
 	"oneeffect"
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/measure"
 	"oneeffect/test/fixture"
 )
@@ -72,7 +73,7 @@ func measureLabelSearch(t *testing.T, table *measure.Table, scale int) {
 		}
 		add("Worker.List", q.meter(func() { q.list(labelledTasks, func(int) {}) }))
 		add("the newest", q.meter(func() {
-			list, err := operator.Recent(q.Context(), q.db.Finder(), "orders", operator.TaskFilter{Labels: map[string]string{"account": "42"}, Limit: 50})
+			list, err := queues.Recent(q.Context(), q.db.Finder(), "orders", tasks.Filter{Labels: map[string]string{"account": "42"}, Limit: 50})
 			if len(list.Tasks) != labelledTasks || list.More || err != nil {
 				t.Errorf("%d tasks, more=%t: %v", len(list.Tasks), list.More, err)
 			}

@@ -7,7 +7,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/queue/decoder"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/measure"
 )
 

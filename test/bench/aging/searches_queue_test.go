@@ -10,9 +10,9 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/operate/dashboard"
-	"oneeffect/internal/service/consolesvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/tasks/queues"
+	"oneeffect/internal/wiring/consolesvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/measure"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
@@ -81,7 +81,7 @@ func (q *agedQueue) send(taskType string, n int) {
 	}
 }
 
-func (q *agedQueue) source() dashboard.Source {
+func (q *agedQueue) source() *queues.Source {
 	sources, err := q.console.Sources(q.Context())
 	q.Must(err)
 	return sources[0]

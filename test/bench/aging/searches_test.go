@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/internal/operate/operator"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/measure"
 )
 
@@ -30,12 +31,12 @@ func measureSearches(t *testing.T, table *measure.Table, scale int) {
 func (q *agedQueue) measureLists() {
 	source := q.source()
 	q.addUnits("list the approvals", q.meter(func() {
-		if tasks, more, err := source.Waiting(q.Context(), 50); len(tasks) != agedApprovals || more || err != nil {
-			q.t.Errorf("%d approvals, more=%t: %v", len(tasks), more, err)
+		if waiting, more, err := source.Waiting(q.Context(), 50); len(waiting) != agedApprovals || more || err != nil {
+			q.t.Errorf("%d approvals, more=%t: %v", len(waiting), more, err)
 		}
 	}))
 	q.addUnits("list one type", q.meter(func() {
-		list, err := operator.Recent(q.Context(), q.console.Cosmos.Finder(), source.ConsumerName(), operator.TaskFilter{Types: []string{"approve"}, Limit: 50})
+		list, err := queues.Recent(q.Context(), q.console.Cosmos.Finder(), source.ConsumerName(), tasks.Filter{Types: []string{"approve"}, Limit: 50})
 		if len(list.Tasks) != agedApprovals || list.More || err != nil {
 			q.t.Errorf("%d tasks of the type, more=%t: %v", len(list.Tasks), list.More, err)
 		}
@@ -45,7 +46,7 @@ func (q *agedQueue) measureLists() {
 func (q *agedQueue) measureKeys() {
 	source := q.source()
 	q.addUnits("early signal", q.meter(func() {
-		_, err := source.SignalRegistered(q.Context(), operator.Address{Key: "soon", MessageType: "approve"}, operator.SignalRequest{Name: "answer", Value: []byte("true")})
+		_, err := source.Signal(q.Context(), tasks.Ref{Key: "soon", MessageType: "approve", Search: true}, tasks.SignalRequest{Name: "answer", Value: []byte("true"), Early: true})
 		q.Must(err)
 	}))
 	q.addUnits("early cancel", q.meter(func() { q.Must(q.worker.Cancel(q.Context(), oneeffect.Ref{Key: "never", MessageType: "sleep"})) }))

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/fleet/admission"
 	"oneeffect/internal/message"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/measure"
 	"oneeffect/test/fixture/services"
 )

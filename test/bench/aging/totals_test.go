@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/operate/api"
-	"oneeffect/internal/queue/decoder"
-	"oneeffect/internal/service/consolesvc"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/overview"
+	"oneeffect/internal/wiring/consolesvc"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/measure"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
@@ -42,11 +42,11 @@ func measureTotals(t *testing.T, table *measure.Table, tasks int) {
 			}
 			_, err := q.console.Cosmos.Claims().Record(c.ID).Create(q.Context(), c)
 			q.Must(err)
-			time.Sleep(api.LongestPeriod / time.Duration(tasks))
+			time.Sleep(overview.LongestPeriod / time.Duration(tasks))
 		}
 		time.Sleep(time.Second)
 		add("request units", "request units", measure.AtMost(500), q.meter(func() {
-			endings, err := q.console.Cosmos.Finder().Endings(q.Context(), "tasks", api.LongestPeriod)
+			endings, err := q.console.Cosmos.Finder().Endings(q.Context(), "tasks", overview.LongestPeriod)
 			q.Must(err)
 			covered := endings.To.Sub(endings.From)
 			if want := float64(tasks) * covered.Hours() / 24; float64(len(endings.Tasks)) < want-5 || float64(len(endings.Tasks)) > want+5 {
@@ -62,12 +62,12 @@ func measureTotals(t *testing.T, table *measure.Table, tasks int) {
 		for i := range 180 { // ten viewers, half of each period, reload every ten seconds
 			response := httptest.NewRecorder()
 			server.Handler().ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/v1/tasks/overview?source=tasks&period="+[]string{"1h", "24h"}[i%2], nil))
-			var overview api.SourceOverview
-			if err := json.Unmarshal(response.Body.Bytes(), &overview); err != nil || overview.Totals == nil {
+			var shown overview.Overview
+			if err := json.Unmarshal(response.Body.Bytes(), &shown); err != nil || shown.Totals == nil {
 				t.Fatalf("%v: %s", err, response.Body)
 			}
-			totals := overview.Totals
-			if whole := []time.Duration{time.Hour, api.LongestPeriod}[i%2]; totals.Truncated != (totals.To.Sub(totals.From) < whole) {
+			totals := shown.Totals
+			if whole := []time.Duration{time.Hour, overview.LongestPeriod}[i%2]; totals.Truncated != (totals.To.Sub(totals.From) < whole) {
 				t.Errorf("from %v to %v: truncated is %t", totals.From, totals.To, totals.Truncated)
 			}
 			counts[totals.To] = true

@@ -10,7 +10,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 	"oneeffect/measure"
 	"oneeffect/test/fixture/services"
 )

@@ -14,9 +14,9 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/service/orchestratorsvc"
-	"oneeffect/internal/service/process"
-	"oneeffect/internal/service/projectorsvc"
+	"oneeffect/internal/wiring/orchestratorsvc"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/projectorsvc"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
@@ -45,7 +45,7 @@ func withSite(t *testing.T, work func(site)) {
 // initSlots returns the concurrency limit that "oneeffect init" writes into a new project.
 func initSlots(t *testing.T) int {
 	t.Helper()
-	text, err := os.ReadFile("../../../internal/service/devtool/template/worker.parameters.json.tmpl")
+	text, err := os.ReadFile("../../../internal/wiring/devtool/template/worker.parameters.json.tmpl")
 	found := regexp.MustCompile(`ONEEFFECT_REPLICA_SLOTS=(\d+)`).FindSubmatch(text)
 	if found == nil {
 		t.Fatalf("the template of init sets no slots: %v", err)

@@ -26,7 +26,7 @@ import (
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/projector"
 	"oneeffect/internal/core/receipt"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/evidence"
 )
 

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/projector"
-	"oneeffect/internal/service/inventory"
+	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/fixture"
 
 	"go.opentelemetry.io/otel/metric/noop"

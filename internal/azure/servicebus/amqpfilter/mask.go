@@ -3,7 +3,7 @@ package amqpfilter
 import (
 	"bytes"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // After the AMQP error conditions server-busy, timeout or operation-cancelled, the SDK reads from a closed link

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 func TestMask_ChangesOnlyTheConditionOfWhatHasClosed(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // PropertyUndecodable marks a message that go-amqp cannot decode, even after this package has replaced its

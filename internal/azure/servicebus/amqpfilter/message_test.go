@@ -13,7 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 func unhex(digits string) av.Value {

@@ -1,6 +1,6 @@
 package amqpfilter
 
-import av "oneeffect/internal/queue/amqpvalue"
+import av "oneeffect/internal/decode/amqpvalue"
 
 // Pack prepares v for sending. It gives each list and map its shortest form, and decodes each stand-in (a string that
 // holds the encoding of an AMQP value).

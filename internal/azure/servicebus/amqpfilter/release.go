@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // The SDK releases a message that arrives between two receive calls, and ignores the result. If the broker rejects the

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // reports is an Observer that records what is reported to it.

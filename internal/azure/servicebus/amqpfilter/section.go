@@ -3,7 +3,7 @@ package amqpfilter
 import (
 	"slices"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // The sections of a message, from section 3.2 of AMQP 1.0.

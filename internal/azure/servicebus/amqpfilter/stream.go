@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 var protocolHeader = []byte("AMQP\x00\x01\x00\x00")

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	av "oneeffect/internal/queue/amqpvalue"
+	av "oneeffect/internal/decode/amqpvalue"
 )
 
 // Every function in this package that rewrites a value or a message returns nil if nothing needs to change.

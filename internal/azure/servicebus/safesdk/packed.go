@@ -7,7 +7,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"oneeffect/internal/azure/servicebus/amqpfilter"
-	"oneeffect/internal/queue/amqpvalue"
+	"oneeffect/internal/decode/amqpvalue"
 )
 
 // Packed copies a received AMQP value, in a form that go-amqp encodes no larger than it arrived. A plain copy could

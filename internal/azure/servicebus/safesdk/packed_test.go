@@ -7,7 +7,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"oneeffect/internal/queue/amqpvalue"
+	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/test/fixture"
 )
 

@@ -4,7 +4,7 @@ package main
 import (
 	"fmt"
 
-	"oneeffect/internal/service/process"
+	"oneeffect/internal/wiring/process"
 )
 
 func main() { fmt.Println(process.Version()) }
