@@ -105,8 +105,8 @@ var exclusiveMutants = []mutant{
 		keysModelTest,
 	},
 	{
-		"X5", "a task without a key continues after its pending step", "core/worker/admission.go",
-		`a.turn.Bars(step.Name)`, `""`,
+		"X5", "a task without a key continues after its pending step", "core/worker/exclusive.go",
+		`g.turn.Bars(step)`, `""`,
 		keysModelTest,
 	},
 	{
@@ -161,8 +161,8 @@ var exclusiveMutants = []mutant{
 		readModelTest,
 	},
 	{
-		"X9", "an expired holder keeps its key", "core/worker/settle.go",
-		`a.Claims.FreeExpiredKey(ctx, &state.Claim)`, `nil`,
+		"X9", "an expired holder keeps its key", "core/worker/exclusive.go",
+		`g.Claims.FreeExpiredKey(ctx, c)`, `nil`,
 		keysModelTest,
 	},
 	{

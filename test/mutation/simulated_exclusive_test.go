@@ -79,8 +79,8 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `j.Rounds.Payload != "" || `, replacement: ``,
 	}, "accounts"},
 	{mutant{
-		invariants: only + "FREED", description: "an expired task that has done nothing keeps its exclusive key", file: "core/worker/settle.go",
-		original: `a.Claims.FreeExpiredKey(ctx, &state.Claim)`, replacement: `nil`,
+		invariants: only + "FREED", description: "an expired task that has done nothing keeps its exclusive key", file: "core/worker/exclusive.go",
+		original: `g.Claims.FreeExpiredKey(ctx, c)`, replacement: `nil`,
 	}, "accounts"},
 	{mutant{
 		invariants: only + "FREED", description: "an erase blocks an exclusive key again", file: "core/claim/exclusive.go",

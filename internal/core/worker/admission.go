@@ -84,6 +84,12 @@ func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitt
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
+func (a admission) request(_ context.Context, req *claim.Request) {
+	if a.permit != nil {
+		req.TenantTag = a.permit.TenantTag()
+	}
+}
+
 // start requests the permit if admit has not, because the message is past its notAfter. The task still runs if its claim
 // has a later notAfter. That happens when a workflow that has waited for weeks is replayed.
 func (a admission) start(ctx context.Context) journal.Decision {
@@ -97,10 +103,15 @@ func (a admission) start(ctx context.Context) journal.Decision {
 	return proceed
 }
 
+// bars bars nothing, because a permit applies to each request (see heldBack), and not to a step's children.
+func (admission) bars(string) string { return "" }
+
 func (a admission) leave(_ context.Context, state claim.State, _ error) claim.State {
 	a.returnPermit()
 	return state
 }
+
+func (admission) expire(context.Context, *claim.Claim) error { return nil }
 
 // briefWait is a threshold for heldBack. If an idempotent step has waited longer than this for the rate limit that all
 // workers share, heldBack checks whether its task was cancelled meanwhile. That check costs a write to the claim.
@@ -109,7 +120,7 @@ const briefWait = 250 * time.Millisecond
 // heldBack waits for the rate limit. It reports whether the step's call or poll must be skipped, for example because of
 // a pause or an outage. If so, o is the outcome of the skipped request.
 func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Observation, held bool) {
-	why := a.turn.Bars(step.Name)
+	why := a.barredByGate(step.Name)
 	if why == "" && a.makesWay() {
 		why = "another task must run alone in this worker"
 	}

@@ -89,7 +89,9 @@ func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
 		a.flow = a.startWorkflow() // started now, so that the write that acquires the claim can name the first step
 	}
 	req := a.claimRequest(ctx)
-	a.turn.Request(ctx, &req, a.newCall())
+	for _, g := range a.gates() {
+		g.request(ctx, &req)
+	}
 	req.Labelling = a.labelTask(ctx)
 	if a.handler == nil {
 		// Without a handler, Acquire takes no lease. It only records in the claim that the task waits for a handler.
@@ -131,9 +133,6 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	}
 	if a.flow != nil {
 		req.Handler = a.flow.firstStep()
-	}
-	if a.permit != nil {
-		req.TenantTag = a.permit.TenantTag()
 	}
 	return req
 }

@@ -135,7 +135,7 @@ func (f family) accept(ctx context.Context) journal.Decision {
 	if len(f.request.Children) == 0 {
 		return proceed
 	}
-	if why := cmp.Or(f.turn.Bars(step.Name), f.TooLate()); why != "" {
+	if why := cmp.Or(f.barredByGate(step.Name), f.TooLate()); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
 	}
 	if why := f.checkAncestors(ctx); why != "" {

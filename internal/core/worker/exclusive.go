@@ -25,7 +25,13 @@ func (g exclusion) admit(ctx context.Context) (later delivery.Settlement, admitt
 	return later, true
 }
 
+func (g exclusion) request(ctx context.Context, req *claim.Request) {
+	g.turn.Request(ctx, req, g.newCall())
+}
+
 func (g exclusion) start(ctx context.Context) journal.Decision { return g.turn.Take(ctx, g.lease) }
+
+func (g exclusion) bars(step string) string { return g.turn.Bars(step) }
 
 func (g exclusion) leave(ctx context.Context, state claim.State, err error) claim.State {
 	if err == nil && g.fenced == 0 { // otherwise state may not come from this attempt (exclusive/X4)
@@ -34,6 +40,10 @@ func (g exclusion) leave(ctx context.Context, state claim.State, err error) clai
 		g.watch = cmp.Or(watch, g.watch)
 	}
 	return state
+}
+
+func (g exclusion) expire(ctx context.Context, c *claim.Claim) error {
+	return g.Claims.FreeExpiredKey(ctx, c)
 }
 
 // waitingForHolder is waitingFor for a task that waits for its key.

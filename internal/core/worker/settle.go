@@ -44,8 +44,10 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		a.retire(ctx, &state)
 	}
 	s := a.settlement(state, err)
-	if s.Reason == message.MessageExpired { // free the key first, because no delivery follows the dead letter
-		err = a.Claims.FreeExpiredKey(ctx, &state.Claim)
+	if s.Reason == message.MessageExpired { // no delivery follows this dead letter, so the gates must free the task now
+		for _, g := range a.gates() {
+			err = cmp.Or(err, g.expire(ctx, &state.Claim))
+		}
 		s = a.settlement(state, err)
 	}
 	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
