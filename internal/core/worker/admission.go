@@ -75,13 +75,20 @@ func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitt
 	if expired || a.Admission == nil {
 		return later, true // even if the message is past its notAfter, the claim may allow a run; acquire decides
 	}
-	a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery, a.attempt)
+	a.permit, later = a.askPermit(ctx, nil)
 	a.refusedFor = max(later.Delay, time.Second)
 	if a.permit != nil || a.expiredUnstarted(ctx) { // an expired message is dead-lettered now, not after the pause or outage
 		return later, true
 	}
 	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
+}
+
+// askPermit passes the task to Admission with the times that now apply. c is nil before the claim is acquired.
+func (a admission) askPermit(ctx context.Context, c *claim.Claim) (Permit, delivery.Settlement) {
+	t := a.task.Task
+	t.Deadline, t.NotAfter = a.deadline(c), a.times.notAfter
+	return a.Admission.Admit(ctx, t, a.delivery, a.attempt)
 }
 
 func (a admission) request(_ context.Context, req *claim.Request) {
@@ -94,8 +101,7 @@ func (a admission) request(_ context.Context, req *claim.Request) {
 // has a later notAfter. That happens when a workflow that has waited for weeks is replayed.
 func (a admission) start(ctx context.Context) journal.Decision {
 	if a.Admission != nil && a.refusedFor == 0 {
-		a.task.Deadline = a.deadline(new(a.lease.Claim()))
-		a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery, a.attempt)
+		a.permit, _ = a.askPermit(ctx, new(a.lease.Claim()))
 		// Without a permit, the task is retried after a second. The retry message carries the claim's later notAfter, so
 		// admit decides the rest of the wait.
 		a.refusedFor = time.Second

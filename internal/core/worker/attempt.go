@@ -12,7 +12,6 @@ import (
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/core/progress"
-	"oneeffect/internal/message"
 )
 
 // attempt is the state of one delivery on its way through Worker.Handle. If it acquires the
@@ -23,7 +22,7 @@ type attempt struct {
 	task      Task
 	handler   *handler.Handler  // nil if this worker has none for the type
 	keyWindow journal.KeyWindow // the key window that the handler's steps share; in a workflow, each step has its own
-	deadlines claim.Deadlines
+	times     times
 
 	// presentID is the claim id that the current settings derive from the message. It stays the same when adoptFormer
 	// switches the task to a former id.
@@ -55,8 +54,7 @@ type attempt struct {
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, presentID: task.ExecutionID, handler: w.Handlers[task.Type]}
-	a.deadlines = claim.Deadlines{Deadline: task.Deadline, NotAfter: task.NotAfter, QueuedAt: d.OriginalEnqueuedAt}
-	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
+	a.times = newTimes(task.Deadline, task.NotAfter, &d)
 	if !task.Source.Expires {
 		a.delivery.ExpiresAt = time.Time{}
 	}
@@ -64,8 +62,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	if a.handler == nil {
 		return a
 	}
-	a.deadlines.Length = a.handler.Deadline
-	a.task.Deadline = a.deadline(nil) // admission needs the deadline before the claim is read
+	a.times.stated.Length = a.handler.Deadline
 	a.keyWindow.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.HasKey() { // the whole call must fit into the key window
@@ -108,7 +105,7 @@ func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
 		req.ReadFirst, req.DuplicateWait = true, 0
 	}
 	a.reportClaim(ctx, state, err)
-	a.task.NotAfter = state.Claim.LastsUntil(a.task.NotAfter)
+	a.times.follow(&state.Claim)
 	a.restartDeadline()
 	if id, ok := state.Claim.FirstMessageID(); ok && a.task.Origin != nil && id != a.task.Origin.MessageID {
 		a.firstID = &id
@@ -122,7 +119,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin},
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
-		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: t.NotAfter,
+		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: a.times.notAfter,
 		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
 		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
@@ -168,7 +165,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	default:
 		state, err = a.lease.Release(ctx, a.withoutBackoff(d.Pause))
 		state.Wait = d.Pause.Delay
-		a.task.NotAfter = state.Claim.LastsUntil(a.task.NotAfter)
+		a.times.follow(&state.Claim)
 	}
 	if errors.Is(err, claim.ErrFenced) {
 		a.fenced = a.lease.Claim().Fence
@@ -187,5 +184,3 @@ func (a *attempt) complete(ctx context.Context, r handler.Result) (claim.State, 
 	}
 	return a.lease.Complete(ctx, result)
 }
-
-func (a *attempt) untilNotAfter() time.Duration { return a.task.NotAfter.Sub(a.delivery.BrokerNow()) }

@@ -45,8 +45,8 @@ func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 // it is dead-lettered.
 func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *DecodeError) delivery.Settlement {
 	s := e.DeadLetter
-	a := &attempt{Worker: w, delivery: d}
-	if a.task.NotAfter = message.Latest(e.NotAfter, d.NotAfter); w.Peers == nil || a.untilNotAfter() < 0 {
+	a := &attempt{Worker: w, delivery: d, times: newTimes(time.Time{}, e.NotAfter, &d)}
+	if w.Peers == nil || a.untilNotAfter() < 0 {
 		return s
 	}
 	name, live, err := w.peerWith(ctx, e.Handlers, time.Time{})

@@ -51,7 +51,7 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		s = a.settlement(state, err)
 	}
 	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
-		s.NotAfter = a.task.NotAfter
+		s.NotAfter = a.times.notAfter
 	}
 	if s.Action == delivery.ScheduleRetry && err == nil && a.fenced == 0 {
 		s.Watch = a.watch

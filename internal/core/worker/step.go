@@ -103,7 +103,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 func (a *attempt) decide(step handler.Step, at position, o journal.Observation) journal.Decision {
 	current := a.lease.Claim()
 	return journal.Decide(&current.Journal, step, o, journal.Conditions{
-		Now: a.delivery.BrokerNow(), Deadline: a.deadline(&current).Add(message.ClockStep), NotAfter: a.task.NotAfter,
+		Now: a.delivery.BrokerNow(), Deadline: a.deadline(&current).Add(message.ClockStep), NotAfter: a.times.notAfter,
 		LastStep: at.last, Retry: a.handler.Retry, KeyWindow: at.keyWindow, LastCallLead: a.lastCallLead(at.longestCall),
 		LostLeases: current.Starts - 1, Stopping: a.delivery.Stopping(), Random: rand.Float64(),
 	})

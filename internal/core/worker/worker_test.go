@@ -128,5 +128,5 @@ func TestEvent_OnlyForCompletedOrFailed(t *testing.T) {
 // attemptWith returns an attempt whose task has the given time until its notAfter.
 func attemptWith(left time.Duration) *attempt {
 	now := time.Now()
-	return &attempt{delivery: delivery.Delivery{LockedAt: now, Received: now}, task: Task{Source: claim.TaskQueue, Task: message.Task{NotAfter: now.Add(left)}}}
+	return &attempt{delivery: delivery.Delivery{LockedAt: now, Received: now}, task: Task{Source: claim.TaskQueue}, times: times{notAfter: now.Add(left)}}
 }

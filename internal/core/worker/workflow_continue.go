@@ -41,7 +41,8 @@ func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	f.lease.Continue(string(payload), now)
 	f.lease.Extend(now.Add(roundPause + f.handler.DeadlineLength()))
 	current := f.lease.Claim()
-	if f.task.NotAfter = current.LastsUntil(f.task.NotAfter); f.waited {
+	f.times.follow(&current)
+	if f.waited {
 		return proceed
 	}
 	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{
