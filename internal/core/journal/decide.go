@@ -225,12 +225,8 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	switch {
 	case o.Kind == handler.Accepted && !polling:
 		return ""
-	case o.Kind == handler.Unknown && o.Retry == handler.Final && (polling || !step.Idempotent || j.Pending.IfNotFound || o.Cause == handler.Unproven):
-		return message.OutcomeUnknown
-	case o.Retry == handler.Final && o.Cause == handler.NotSent:
-		return message.InvalidPayload
 	case o.Retry == handler.Final:
-		return message.DownstreamRejected
+		return j.finalReason(step, o, polling)
 	// Check the key window before the deadline. KeyWindowPassed must win, because it makes the operator confirm
 	// before a replay that nothing was applied.
 	case !polling && step.HasKey() && c.KeyWindow.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.KeyWindow.Usable() <= 0):
@@ -242,6 +238,17 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 		return message.AttemptsExhausted
 	}
 	return ""
+}
+
+// finalReason is failureReason for an outcome that must not be retried.
+func (j *Journal) finalReason(step handler.Step, o Observation, polling bool) string {
+	switch {
+	case o.Kind == handler.Unknown && (polling || !step.Idempotent || j.Pending.IfNotFound || o.Cause == handler.Unproven):
+		return message.OutcomeUnknown
+	case o.Cause == handler.NotSent:
+		return message.InvalidPayload
+	}
+	return message.DownstreamRejected
 }
 
 // failure describes the end of the run. It also returns a Rejection if the step was rejected, and is certain to have
