@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -63,7 +64,11 @@ func (t Task) StoredWarnings() (warnings []string) {
 	} else if c.MayHaveSuccessor() {
 		warnings = append(warnings, "this rejected child may have a successor, now or after a replay of its parent "+c.Parent.ID+": resolve or cancel the child before you do its work in another way")
 	}
-	warnings = append(warnings, c.FailedTries()...)
+	for _, e := range cmp.Or(c.Workflow, &journal.Workflow{}).Entries {
+		if try := e.Try(); try.Failed() {
+			warnings = append(warnings, fmt.Sprintf("TryStep %q failed with the effect %s: %s", e.Name, try.Effect, try.Error))
+		}
+	}
 	if c.Status != claim.StatusInProgress {
 		warnings = append(warnings, deadletter.UnreadSignals(c, c.Status == claim.StatusFailed)...)
 	}

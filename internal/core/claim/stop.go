@@ -63,16 +63,6 @@ func (c *Claim) CancelledEarly() bool {
 // DefaultReplayDelay is the default of -replay-settle.
 const DefaultReplayDelay = 21 * time.Minute
 
-// MayApplyUntil returns until when the downstream may still apply a call of a cancelled task whose outcome is unknown.
-// It allows as much time as a replay with an assertion does by default. It is zero if there is no such call.
-func (c *Claim) MayApplyUntil() time.Time {
-	if c.Status != StatusCancelled || c.Cancellation == nil || c.CancelledEarly() || !c.InDoubt() {
-		return time.Time{}
-	}
-	idle := time.Duration(c.Cancellation.IdleSeconds) * time.Second
-	return c.Cancellation.At.Add(c.ReplayDelay(DefaultReplayDelay) - idle).Truncate(time.Second)
-}
-
 // The errors of Manager.Stop.
 var (
 	ErrCompleted   = errors.New("it has completed")

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -45,14 +44,4 @@ func (e Entry) IsTry() bool { return e.Try().Effect != "" }
 func (j *Journal) OnlyTried() bool {
 	other := func(e Entry) bool { return e.Applied() && !e.IsTry() || e.Children.Compensated > 0 }
 	return !j.Rounds.HadEffect && slices.ContainsFunc(j.entries(), Entry.IsTry) && !slices.ContainsFunc(j.entries(), other)
-}
-
-// FailedTries returns a warning for each TryStep of the present round that has failed.
-func (j *Journal) FailedTries() (warnings []string) {
-	for _, e := range j.entries() {
-		if try := e.Try(); try.Failed() {
-			warnings = append(warnings, fmt.Sprintf("TryStep %q failed with the effect %s: %s", e.Name, try.Effect, try.Error))
-		}
-	}
-	return warnings
 }

@@ -206,7 +206,7 @@ func (l *locator) stop(ctx context.Context, r tasks.CancelRequest, started []cla
 	}
 	stopped = append(stopped, done.Children...)
 	for _, c := range stopped {
-		done.MayApplyUntil = message.Latest(done.MayApplyUntil, c.MayApplyUntil())
+		done.MayApplyUntil = message.Latest(done.MayApplyUntil, mayApplyUntil(&c))
 	}
 	done.KeyFreeAt = l.keyFreeAfterCancel(ctx, task)
 	done.Leftover = l.removeDeadLetters(ctx, stopped, &done)
@@ -253,4 +253,14 @@ func (o *Source) stopOne(ctx context.Context, task *claim.Claim, r claim.StopReq
 // weight orders the cancelled claims of one task, so that the one with the most serious effect is reported.
 func weight(c claim.Claim) int {
 	return slices.Index([]string{"", journal.EffectNone, journal.EffectCompensated, journal.EffectPartial, journal.EffectUnknown}, tasks.ReportedEffect(&c))
+}
+
+// mayApplyUntil returns until when the downstream may still apply a call of a cancelled task whose outcome is unknown.
+// It allows as much time as a replay with an assertion does by default. It is zero if there is no such call.
+func mayApplyUntil(c *claim.Claim) time.Time {
+	if c.Status != claim.StatusCancelled || c.Cancellation == nil || c.CancelledEarly() || !c.InDoubt() {
+		return time.Time{}
+	}
+	idle := time.Duration(c.Cancellation.IdleSeconds) * time.Second
+	return c.Cancellation.At.Add(c.ReplayDelay(claim.DefaultReplayDelay) - idle).Truncate(time.Second)
 }
