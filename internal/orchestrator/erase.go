@@ -110,7 +110,7 @@ func (x erasing) task(ctx context.Context, id string, match Precondition) (none 
 				e = e.With(change)
 			}
 		}
-		return e.Erased(x.record)
+		return e.Erased(execution.Erasure(x.record))
 	})
 }
 
@@ -141,7 +141,7 @@ func (x erasing) parent(ctx context.Context, id string, match Precondition) (exe
 		for _, child := range children {
 			e = e.WithErasedChild(child)
 		}
-		return e.Erased(x.record)
+		return e.Erased(execution.Erasure(x.record))
 	})
 	return stored, children, err
 }

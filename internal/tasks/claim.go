@@ -22,7 +22,7 @@ func statusOfClaim(c *claim.Claim) execution.Status {
 // advice for a replay: those come from the task's dead letter.
 func OfClaim(s claim.Stored, now time.Time) Task {
 	c := &s.Claim
-	t := Task{Stored: &s, ETag: string(s.ETag), Labels: c.Labels, Execution: execution.Execution{ID: c.ID, Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c), Erasure: c.Erasure}, Effect: ReportedEffect(c), Discarded: c.Discarded()}
+	t := Task{Stored: &s, ETag: string(s.ETag), Labels: c.Labels, Execution: execution.Execution{ID: c.ID, Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c), Erasure: (*execution.Erasure)(c.Erasure)}, Effect: ReportedEffect(c), Discarded: c.Discarded()}
 	if c.Origin != nil {
 		t.Key, t.MessageType, t.DoneElsewhere = c.Origin.Key, c.Origin.Type, c.DoneElsewhere()
 	}
@@ -127,17 +127,31 @@ func (t *Task) WarnOfWithheld(c *claim.Claim) {
 
 // WorkerAttempts returns the claim's attempts by workers. It omits the entries that record an operator's or the
 // reconciler's write.
-func WorkerAttempts(c *claim.Claim) []claim.Attempt {
+func WorkerAttempts(c *claim.Claim) (attempts []wire.Attempt) {
 	if c.Workflow == nil && c.Starts == 0 && c.Fence <= 1 && LastError(c) == nil && c.Status != claim.StatusInProgress {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Attempts), func(a claim.Attempt) bool { return a.End == claim.EndResolved })
+	for _, a := range c.Attempts {
+		if a.End != claim.EndResolved {
+			attempts = append(attempts, wire.Attempt{
+				Fence: a.Fence, Owner: a.Owner, At: a.At, End: a.End, Trace: a.Trace, Busy: a.Busy, Lease: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: callsOf(a),
+			})
+		}
+	}
+	return attempts
+}
+
+func callsOf(a claim.Attempt) (calls []wire.Call) {
+	for _, r := range a.Calls {
+		calls = append(calls, wire.Call{Step: r.Step, Kind: r.Kind, Status: r.Status, Ms: r.Ms, Effect: r.Effect, Error: r.Error, Excerpt: r.Excerpt, Sent: wire.Sent(r.Sent)})
+	}
+	return calls
 }
 
 // LastError returns the newest failed call that still matters, or nil.
-func LastError(c *claim.Claim) *claim.CallRecord {
+func LastError(c *claim.Claim) *wire.Call {
 	for _, attempt := range slices.Backward(c.Attempts) {
-		for _, call := range slices.Backward(attempt.Calls) {
+		for _, call := range slices.Backward(callsOf(attempt)) {
 			if call.Error != "" && !overcome(c, call) {
 				return &call
 			}
@@ -148,7 +162,7 @@ func LastError(c *claim.Claim) *claim.CallRecord {
 
 // overcome reports whether a call's error no longer matters, because the workflow has continued past the call's
 // step. A rejected step still matters if the workflow has failed or is compensating.
-func overcome(c *claim.Claim, call claim.CallRecord) bool {
+func overcome(c *claim.Claim, call wire.Call) bool {
 	if c.Workflow == nil {
 		return false
 	}

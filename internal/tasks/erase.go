@@ -99,13 +99,13 @@ func (t Task) OwesCompensation() bool {
 
 // ErasedView is the JSON form of an erased task of an existing queue.
 type ErasedView struct {
-	Claim       string         `json:"claim"`
-	Type        string         `json:"type"`
-	Status      claim.Status   `json:"status"`
-	Effect      string         `json:"effect,omitzero"`
-	Erasure     *claim.Erasure `json:"erasure"`
-	OtherClaims []string       `json:"otherClaims,omitempty"` // erased with it
-	Children    int            `json:"erasedChildren,omitzero"`
+	Claim       string        `json:"claim"`
+	Type        string        `json:"type"`
+	Status      claim.Status  `json:"status"`
+	Effect      string        `json:"effect,omitzero"`
+	Erasure     *wire.Erasure `json:"erasure"`
+	OtherClaims []string      `json:"otherClaims,omitempty"` // erased with it
+	Children    int           `json:"erasedChildren,omitzero"`
 
 	ParentHasCopy bool `json:"parentHasCopy,omitzero"`
 }
@@ -120,7 +120,7 @@ type EraseReport struct {
 func (e Erased) View() ErasedView {
 	t := e.Task
 	return ErasedView{
-		Claim: t.ID, Type: t.Type, Status: t.Stored.Claim.Status, Effect: t.Effect, Erasure: t.Erasure,
+		Claim: t.ID, Type: t.Type, Status: t.Stored.Claim.Status, Effect: t.Effect, Erasure: (*wire.Erasure)(t.Erasure),
 		OtherClaims: e.OtherClaims, Children: e.Children, ParentHasCopy: e.ParentHasCopy,
 	}
 }

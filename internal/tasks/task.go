@@ -24,8 +24,8 @@ type Task struct {
 	Result    *ResultView       `json:"result,omitzero"`
 	Effect    string            `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
 	Waiting   *wire.Cause       `json:"waiting,omitzero"`
-	Attempts  []claim.Attempt   `json:"attempts,omitempty"`
-	LastError *claim.CallRecord `json:"lastError,omitzero"`
+	Attempts  []wire.Attempt    `json:"attempts,omitempty"`
+	LastError *wire.Call        `json:"lastError,omitzero"`
 	Steps     journal.Steps     `json:"steps,omitempty"`
 	Workflow  *wire.Workflow    `json:"workflow,omitzero"`
 	Progress  jsontext.Value    `json:"progress,omitzero"`

@@ -159,5 +159,5 @@ func precedes(a claim.Attempt, n execution.Note) bool {
 }
 
 func attemptMoment(a claim.Attempt) wire.Moment {
-	return wire.Moment{At: a.At, Source: wire.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: a.Calls}
+	return wire.Moment{At: a.At, Source: wire.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: callsOf(a)}
 }

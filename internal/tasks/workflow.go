@@ -110,7 +110,7 @@ func entryOf(stored journal.Entry, resolutions []journal.Resolution) wire.Workfl
 	}
 	for _, r := range resolutions {
 		if stored.IsStep() && r.Step == stored.Name {
-			e.Resolution = r
+			e.Resolution = wire.StepResolution(r)
 		}
 	}
 	return e

@@ -8,12 +8,15 @@ import (
 	"time"
 
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
 )
 
 // Erasure records who has erased a task's data, and why.
-type Erasure = wire.Erasure
+type Erasure struct {
+	By     string    `json:"by,omitzero"`     // the operator, or the worker whose Erase was called
+	Reason string    `json:"reason,omitzero"` // the only free text that an erased task retains
+	At     time.Time `json:"at"`              // by the clock of the erasing process; only for display
+}
 
 // The errors with which an erase rejects a task.
 var (

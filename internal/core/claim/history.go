@@ -2,13 +2,25 @@ package claim
 
 import (
 	"slices"
+	"time"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/core/wire"
 )
 
-// Attempt records one acquisition of the claim, in the form that the API returns. It is for display only.
-type Attempt = wire.Attempt
+// Attempt records one acquisition of the claim. It is for display only.
+type Attempt struct {
+	Fence  int64     `json:"fence"`                 // its fencing token
+	Owner  string    `json:"owner"`                 // the worker, as three parts: pod/random process ID/random attempt ID
+	At     time.Time `json:"at"`                    // when the attempt started, by the clock of Service Bus
+	End    string    `json:"end"`                   // how it ended; empty while it runs
+	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
+	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
+	Lease  int       `json:"leaseSeconds,omitzero"` // its lease duration, if the next attempt had a different one
+	KeyRun int       `json:"keyRun,omitzero"`       // the run in which a replay or repair chose new idempotency keys, if any
+
+	Wait  string       `json:"wait,omitzero"`  // the sleep or wait for a signal with which the attempt ended
+	Calls []CallRecord `json:"calls,omitzero"` // the attempt's requests to the downstream, oldest first
+}
 
 // The ways in which an attempt ends.
 const (
@@ -21,7 +33,16 @@ const (
 )
 
 // CallRecord describes one request to the downstream, for display.
-type CallRecord = wire.Call
+type CallRecord struct {
+	Step         string `json:"step,omitzero"`    // empty for a handler without steps
+	Kind         string `json:"kind,omitzero"`    // "poll", "lookup", or empty for the step's own call
+	Status       int    `json:"status,omitzero"`  // HTTP status, if there was a response
+	Ms           int64  `json:"ms"`               // the duration in milliseconds
+	Effect       string `json:"effect"`           // applied, accepted, not applied or unknown
+	Error        string `json:"error,omitzero"`   // a summary of the failure
+	Excerpt      string `json:"excerpt,omitzero"` // up to 512 bytes of the error body: never log or trace it
+	handler.Sent        // empty for a poll or lookup, and if nothing was sent
+}
 
 // The kinds of downstream request that a claim's history records.
 const (

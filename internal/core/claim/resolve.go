@@ -211,9 +211,9 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 // supply stores an operator's result for a step. If that is the pending step, it also retains the record of the
 // step's last call.
 func (c *Claim) supply(step string, r message.StepResult, now time.Time) {
-	sent := c.PendingSent()
-	if c.Supply(step, r, now); sent.Step == step {
-		c.NoteSent(c.ID, step, sent.Sent)
+	pending, sent, _ := c.PendingSent()
+	if c.Supply(step, r, now); pending == step {
+		c.NoteSent(c.ID, step, sent)
 	}
 }
 

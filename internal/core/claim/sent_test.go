@@ -12,12 +12,12 @@ import (
 // Operators are shown each step's idempotency key. If no call was recorded, the key must be derived. It is then shown
 // only if its format, such as bare or quoted, was stored before the call (claim/C25).
 func TestSent_WithoutARecordedCall(t *testing.T) {
-	route := handler.Route{Sent: wire.Sent{KeyIn: "Key", Downstream: "api"}, Form: handler.Bare}
+	route := handler.Route{Sent: handler.Sent{KeyIn: "Key", Downstream: "api"}, Form: handler.Bare}
 	sent := func(step, key string, unconfirmed bool) wire.StepSent {
 		return wire.StepSent{Step: step, Sent: wire.Sent{Key: key, KeyIn: "Key", Downstream: "api"}, Unconfirmed: unconfirmed}
 	}
 	called := func(s wire.StepSent, effect handler.Kind) []Attempt {
-		return []Attempt{{Calls: []CallRecord{{Step: s.Step, Effect: effect.String(), Sent: s.Sent}}}, {}}
+		return []Attempt{{Calls: []CallRecord{{Step: s.Step, Effect: effect.String(), Sent: handler.Sent(s.Sent)}}}, {}}
 	}
 	finishPay := func(c *Claim) { c.Steps, c.Pending.Unrecorded = journal.Steps{"pay": {}}, 0 }
 	for name, test := range map[string]struct {

@@ -5,9 +5,14 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"oneeffect/internal/core/wire"
 )
+
+// Erasure records who has erased an execution's data, and why.
+type Erasure struct {
+	By     string    `json:"by,omitzero"`     // the operator, or the worker whose Erase was called
+	Reason string    `json:"reason,omitzero"` // the only free text that an erased task retains
+	At     time.Time `json:"at"`              // by the clock of the erasing process; only for display
+}
 
 // StopForErase cancels a failed execution, so that no replay follows the erase of its data (claim/C35).
 func StopForErase(current Execution, o Operator, now time.Time) (Change, Decision, error) {
@@ -29,7 +34,7 @@ var retainedNotes = []string{
 
 // Erased returns a completed or cancelled execution without its data (claim/C35). It copies only the fields that are
 // known to have none, so a new field is erased unless it is added here.
-func (e Execution) Erased(by wire.Erasure) Execution {
+func (e Execution) Erased(by Erasure) Execution {
 	next := Execution{
 		ID: e.ID, ExecutionID: e.ExecutionID, Kind: e.Kind, Type: e.Type, Request: e.Request, Digits: e.Digits, ParentID: e.ParentID,
 		Status: e.Status, Run: e.Run, CreatedAt: e.CreatedAt, RunAt: e.RunAt, Deadline: e.Deadline, NotAfter: e.NotAfter, EndedAt: e.EndedAt,

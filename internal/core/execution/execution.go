@@ -76,7 +76,7 @@ type Execution struct {
 	// Payload is the newest payload, while Request and Digits still describe the submitted one.
 	Repairs []Repair `json:"repairs,omitzero"`
 
-	Erasure *wire.Erasure `json:"erasure,omitzero"` // who has erased the execution's data; see Erased
+	Erasure *Erasure `json:"erasure,omitzero"` // who has erased the execution's data; see Erased
 }
 
 // New returns an execution at the start of its first run.

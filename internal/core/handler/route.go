@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
 )
 
@@ -40,7 +39,16 @@ func (f KeyForm) Write(key string) string {
 }
 
 // Sent records which downstream a call went to, and with which idempotency key.
-type Sent = wire.Sent
+type Sent struct {
+	// Key is the idempotency key as the downstream received it. A non-idempotent call usually has none.
+	Key string `json:"key,omitzero"`
+	// KeyIn is what carried Key: a header's name, "body field /NAME" or "MessageID". If it is
+	// empty, the handler was given Key and decided how to send it.
+	KeyIn string `json:"keyIn,omitzero"`
+	// Downstream is where the call went. It is an HTTP method and URL, without secrets or payload values. For a Go
+	// handler it is the host that was called, and for a sent message it is the queue or topic.
+	Downstream string `json:"downstream,omitzero"`
+}
 
 // KeyInMessageID is Sent.KeyIn of a step that sends a message. Its Sent.Downstream is then the queue or topic.
 const KeyInMessageID = "MessageID"

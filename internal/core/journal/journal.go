@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
 )
 
@@ -119,7 +118,13 @@ type Failure struct {
 }
 
 // Resolution records that an operator supplied the result of a step.
-type Resolution = wire.StepResolution
+type Resolution struct {
+	Run    int       `json:"run"`             // the failed run; the next one continues the task
+	Step   string    `json:"step"`            // the step that was resolved
+	By     string    `json:"by,omitzero"`     // the operator
+	Reason string    `json:"reason,omitzero"` // the reason that the operator gave
+	At     time.Time `json:"at"`              // when the step was resolved
+}
 
 // Supersede records that the claim has a new fence, so its previous holder can no longer store an outcome. If that
 // holder may have applied the pending step, Unrecorded grows, so that the step's outcome remains unknown.

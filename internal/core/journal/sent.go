@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"oneeffect/internal/core/handler"
-	"oneeffect/internal/core/wire"
 )
 
 // UsedRoute describes how finished steps of a workflow were called. Steps that were called in the same way share one
@@ -16,9 +15,9 @@ type UsedRoute struct {
 
 // NoteSent records in a workflow step's entry where its call went, and with which key. It does nothing for a
 // fixed list of steps.
-func (j *Journal) NoteSent(task, step string, sent wire.Sent) {
+func (j *Journal) NoteSent(task, step string, sent handler.Sent) {
 	i := j.entryOf(step)
-	if i < 0 || sent == (wire.Sent{}) {
+	if i < 0 || sent == (handler.Sent{}) {
 		return
 	}
 	used := UsedRoute{Route: handler.Route{Sent: sent}, KeyRun: j.KeyRun}
@@ -38,10 +37,10 @@ func (j *Journal) NoteSent(task, step string, sent wire.Sent) {
 
 // SentBy returns where the call of a workflow step's entry went and with which key, as NoteSent recorded
 // it. It returns the zero value if nothing was recorded.
-func (j *Journal) SentBy(task string, e Entry) wire.Sent {
+func (j *Journal) SentBy(task string, e Entry) handler.Sent {
 	w := j.Workflow
 	if e.Route < 1 || e.Route > len(w.Routes) {
-		return wire.Sent{}
+		return handler.Sent{}
 	}
 	used := w.Routes[e.Route-1]
 	return used.With(j.stepKey(task, e.Name, used.KeyRun))

@@ -8,6 +8,6 @@
 // simpler Go types. The server uses api.View for client.Execution and api.ListPage for client.Page, and parses the
 // runAt of a client.Submission itself.
 //
-// Claims and the registry store Attempt, Call, Sent, StepResolution and WorkerProjection, so a change
-// of their JSON is a change of the database format.
+// Claims store their own counterparts of Attempt, Call, Erasure, Sent and StepResolution, which package tasks converts.
+// The registry stores WorkerProjection itself, so a change of its JSON is a change of the database format.
 package wire

@@ -16,7 +16,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
 )
 
@@ -144,7 +143,7 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 			{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Status: 500, Description: "500", Excerpt: strings.Repeat("secret", 1000)}},
 			{Kind: handler.Applied, Report: handler.Report{Status: 200, Warning: "no /id"}},
 		}
-		want := []claim.CallRecord{{Step: "a", Status: 500, Ms: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…", Sent: wire.Sent{Key: "82f3/a"}}}
+		want := []claim.CallRecord{{Step: "a", Status: 500, Ms: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…", Sent: handler.Sent{Key: "82f3/a"}}}
 		b.respond = func(context.Context, handler.Call) handler.Outcome {
 			time.Sleep(time.Second)
 			return b.next(&script)

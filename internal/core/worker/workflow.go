@@ -263,7 +263,7 @@ func (f *flow) appendStep(e journal.Entry) {
 	sent := f.called.Sent
 	if f.called.Step != e.Name { // an earlier attempt made the call, and a poll or lookup has found its result
 		current := f.lease.Claim()
-		sent = current.PendingSent().Sent
+		_, sent, _ = current.PendingSent()
 	}
 	f.append(e)
 	f.lease.Stage(func(c *claim.Claim) { c.NoteSent(c.ID, e.Name, sent) })

@@ -83,7 +83,7 @@ func compensating(c *claim.Claim) bool {
 // describeStep returns a step's name, with the details by which an operator can find its effect in the downstream.
 func describeStep(c *claim.Claim, e journal.Entry) string {
 	facts := "result reference " + e.Ref
-	if sent := wire.Describe(c.SentBy(c.ID, e)); sent != "" {
+	if sent := wire.Describe(wire.Sent(c.SentBy(c.ID, e))); sent != "" {
 		facts += "; " + sent
 	}
 	return fmt.Sprintf("step %q (%s)", e.Name, facts)

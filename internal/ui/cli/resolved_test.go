@@ -8,7 +8,6 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
 	"oneeffect/internal/ui/command"
@@ -23,7 +22,7 @@ func resolvedWith(value string, later ...journal.Entry) journal.Journal {
 		Plan: journal.Plan{Workflow: true, Idempotent: true}, Resolutions: []journal.Resolution{{Step: "reserve"}},
 		Workflow: &journal.Workflow{Undoing: "no carrier", Entries: append([]journal.Entry{reserve}, later...)},
 	}
-	j.NoteSent("o1", "reserve", wire.Sent{Key: "key-1", KeyIn: "Idempotency-Key"})
+	j.NoteSent("o1", "reserve", handler.Sent{Key: "key-1", KeyIn: "Idempotency-Key"})
 	return j
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
-	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture/apitest"
 )
@@ -74,8 +74,8 @@ func (d *testDashboard) failAt(id string, failure journal.Failure, change func(*
 		c.Steps = journal.Steps{"reserve": {Ref: "res_1"}}
 		c.Attempts[0].End = claim.EndFailed + failure.Reason
 		c.Attempts[0].Calls = []claim.CallRecord{
-			{Step: "reserve", Effect: "applied", Sent: wire.Sent{Key: "k-reserve", KeyIn: "Idempotency-Key"}},
-			{Step: "charge", Error: "the bank said no", Sent: wire.Sent{Key: "k-charge", KeyIn: "Request-Id", Downstream: "POST https://bank.example/charges"}},
+			{Step: "reserve", Effect: "applied", Sent: handler.Sent{Key: "k-reserve", KeyIn: "Idempotency-Key"}},
+			{Step: "charge", Error: "the bank said no", Sent: handler.Sent{Key: "k-charge", KeyIn: "Request-Id", Downstream: "POST https://bank.example/charges"}},
 		}
 		if change != nil {
 			change(c)

@@ -78,7 +78,7 @@ func (s *story) fold(i int) int {
 
 func repeats(a, b wire.Moment) bool {
 	return a.End == claim.EndReleased && b.End == claim.EndReleased && b.Fence == a.Fence+1 && len(a.Calls) > 0 &&
-		slices.EqualFunc(a.Calls, b.Calls, func(x, y claim.CallRecord) bool {
+		slices.EqualFunc(a.Calls, b.Calls, func(x, y wire.Call) bool {
 			return x.Step == y.Step && x.Kind == y.Kind && x.Status == y.Status && x.Effect == y.Effect && x.Error == y.Error && x.Sent == y.Sent
 		})
 }

@@ -16,7 +16,7 @@ func TestOf_DrawsCallsAndFoldsRepeats(t *testing.T) {
 	for i, status := range []int{503, 503, 503, 503, 429} {
 		line.Entries = append(line.Entries, wire.Moment{
 			Source: wire.FromClaim, Fence: int64(i + 1), End: claim.EndReleased,
-			Calls: []claim.CallRecord{{Step: "charge", Status: status, Ms: int64(i), Effect: "not applied"}},
+			Calls: []wire.Call{{Step: "charge", Status: status, Ms: int64(i), Effect: "not applied"}},
 		})
 	}
 	line.Entries = append(line.Entries, wire.Moment{Source: wire.FromExecution, What: "discarded", By: "operator"})

@@ -25,7 +25,7 @@ func after(s float64) time.Time { return noon.Add(time.Duration(s * float64(time
 
 var sent = wire.Sent{Key: "82f3", KeyIn: "Idempotency-Key"}
 
-var applied = []claim.CallRecord{{Status: 201, Ms: 3, Effect: "applied", Sent: sent}}
+var applied = []wire.Call{{Status: 201, Ms: 3, Effect: "applied", Sent: sent}}
 
 // drawn returns the timeline of the crash demo: worker-1 crashes, and worker-2 takes over and completes.
 func drawn() tasks.Timeline {
