@@ -30,6 +30,10 @@ const (
 	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content
 )
 
+// AlreadyRun starts the description of an InvalidMessage that may be a resend of a task (worker/W17). Stored dead letters
+// are recognised by this text, so it must not change.
+const AlreadyRun = "a task with this key and payload has already run"
+
 // Reasons returns all the dead-letter reasons above.
 func Reasons() []string {
 	return []string{

@@ -99,7 +99,8 @@ func (r *response) disbelief() string {
 // a response may still prove nothing (yamlhandler/D10).
 func (d Request) succeeded(ctx context.Context, r *response, in input) handler.Outcome {
 	if r.startsOperation() && r.monitor() != "" && !d.rules.success.matchesByStatus(ctx, r, in) {
-		o := r.Failed(httpcall.UnknownFinal, fmt.Sprintf("%s: the operation was only accepted, and may still fail: declare poll, or response.success: '.status == %d' if that is enough",
+		o := r.Failed(httpcall.UnknownFinal, fmt.Sprintf("%s: the operation was only accepted, and may still fail: declare poll, or response.success: '.status == %d' if that is enough; "+
+			"a task that has already failed this way needs a resolve, once you have checked that its operation succeeded",
 			r.description, r.Status))
 		o.Cause = handler.Unproven
 		return o

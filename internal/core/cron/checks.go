@@ -47,5 +47,6 @@ func (c check) advice(in Language) string {
 	if in == Go {
 		return "pass MissedAll, and let the handler set due := Payload.Local() and return at once unless " + c.inGo
 	}
-	return "set missed: all, and put the handler's requests under steps, each with when: '" + c.inJQ + "'"
+	return "set missed: all, and put the handler's requests under steps, each with when: '" + c.inJQ + "'" +
+		" (first let a running occurrence end on the release and handler that started it, or the new steps strand it)"
 }

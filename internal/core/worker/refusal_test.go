@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func deliverDoubtful(b *worker.Env, messageID string, refuse bool) delivery.Sett
 		t := worker.Task{Task: worker.TaskOfRun(1), Source: claim.ExistingQueue, Origin: &claim.Origin{MessageID: messageID}}
 		t.ExecutionID = "shared"
 		if refuse {
-			t.Refusal = &worker.Refusal{Description: "doubtful", MessageID: messageID, ClaimID: t.ExecutionID}
+			t.Refusal = &worker.Refusal{Description: "doubtful, so repair it", MessageID: messageID, ClaimID: t.ExecutionID, Payload: t.Payload}
 		}
 		var err error
 		t.Fingerprint, err = claim.Fingerprint("", t.Payload)
@@ -43,6 +44,26 @@ func TestRefusal_ContinuesOnlyItsOwnClaim(t *testing.T) {
 		}
 		if s := deliverDoubtful(b, "m2", true); s.Reason != message.InvalidMessage || s.Claim != "" || len(b.Calls()) != 1 {
 			t.Errorf("with another message's claim: %+v after %d calls", s, len(b.Calls()))
+		}
+	})
+}
+
+// Invariant worker/W17: the dead letter of a possible resend names the task that has run, and advises no repair.
+func TestRefusal_NamesTheTaskOfAResend(t *testing.T) {
+	worker.WithEnv(t, func(t *testing.T, b *worker.Env) {
+		deliverDoubtful(b, "m1", false)
+		got := deliverDoubtful(b, "m2", true).Description
+		if !strings.HasPrefix(got, message.AlreadyRun+" (claim shared, COMPLETED): discard") || !strings.HasSuffix(got, "because doubtful") {
+			t.Errorf("with the claim's payload: %q", got)
+		}
+		decode := b.Decode
+		b.Decode = func(ctx context.Context, d delivery.Delivery) (worker.Task, error) {
+			task, err := decode(ctx, d)
+			task.Refusal.Payload = []byte(`"other"`)
+			return task, err
+		}
+		if got := b.Deliver(t.Context(), 1).Description; got != "doubtful, so repair it" {
+			t.Errorf("with another payload: %q", got)
 		}
 	})
 }

@@ -128,7 +128,8 @@ func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) 
 		}
 	}
 	return fmt.Sprintf("the message's type (its %s) contains %s, so a resend would probably run again: to leave out the id, set -type-from %s; "+
-		"if a resend has the same type, set -type-from %s, which keeps the types and ids; then replay the message", c.format.typeSource, id, stable, quoteFlag(whole))
+		"if a resend has the same type, set -type-from %s, which keeps the types and ids; then replay the message; "+
+		"keep the flag for good, also in a rollback to an earlier release, or retries and resends run as second tasks", c.format.typeSource, id, stable, quoteFlag(whole))
 }
 
 // typePath returns the value of -type-from that gives the message its default type.

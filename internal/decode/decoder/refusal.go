@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/worker"
+	"oneeffect/internal/decode/content"
 	"oneeffect/internal/message"
 )
 
@@ -21,7 +22,11 @@ func (c *Consumer) refusal(ctx context.Context, d delivery.Delivery, m parsed, k
 		return nil, err
 	}
 	formers, err := c.formerClaims(ctx, d, m, key)
-	return &worker.Refusal{Description: description, MessageID: Storable(d.OriginalID), ClaimID: ClaimID(c.options.Consumer, m.messageType, key), Formers: formers}, err
+	r := &worker.Refusal{Description: description, MessageID: Storable(d.OriginalID), ClaimID: ClaimID(c.options.Consumer, m.messageType, key), Formers: formers, Payload: m.payload}
+	if c.unquotes(m) {
+		r.Payload, _ = content.Unquote(m.payload)
+	}
+	return r, err
 }
 
 // objection returns the description of a refusal, or "".

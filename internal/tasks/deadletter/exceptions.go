@@ -79,6 +79,8 @@ func (m Message) unproven() finding {
 		return finding{verdict: HorizonExpired, why: whyNoClaim}
 	case m.tooOld, m.Reason == message.TooOld:
 		return finding{verdict: HorizonExpired, why: "it is too old to rely on its claim"}
+	case m.mayBeResend():
+		return finding{verdict: Inert, why: whyResend, final: true}
 	case m.Reason == message.InvalidMessage:
 		return finding{verdict: Inert, why: whyInert}
 	case m.Unidentified:

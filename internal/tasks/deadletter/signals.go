@@ -17,7 +17,8 @@ import (
 var ErrForgetsSignals = wire.Fix{Set: wire.FieldForgetSignals}.For(errors.New("it has received a signal, and would start over as if it had not: " + ResendSignals))
 
 // ResendSignals is the advice on the signals of a task that starts over.
-const ResendSignals = "if a signal still applies, pause the type first, and send the signal again with another idempotency key before you resume it"
+const ResendSignals = "sending a signal again does not replace the option to forget signals: if one still applies, first pause the type, " +
+	"then replay with that option, then send the signal again with another idempotency key, and then resume the type"
 
 // forgetsSignals reports whether the replay starts a task over that has received a signal, read or not. A returned
 // repair with its own body only repeats what an operator has already chosen.
