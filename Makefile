@@ -13,8 +13,8 @@ endif
 GOLANGCI_LINT_VERSION := v2.15.0
 
 # The concurrent code of the services and the library. The gate runs its tests with the race detector, and make check-all runs the others.
-CONCURRENT := . ./client ./outbox ./internal/core/... ./internal/azure/... ./internal/fleet/... ./internal/call/httpcall ./internal/call/yamlhandler ./internal/orchestrator \
-	./internal/ui/api ./internal/ui/auth ./internal/ui/dashboard ./internal/tasks/queues ./internal/decode/decoder ./internal/wiring \
+CONCURRENT := . ./client ./outbox ./internal/core/... ./internal/azure/... ./internal/fleet/... ./internal/call/httpcall ./internal/call/yamlhandler ./internal/orchestrator/... \
+	./internal/ui/api ./internal/ui/auth ./internal/ui/dashboard ./internal/tasks/queues ./internal/tasks/overview ./internal/decode/decoder ./internal/wiring \
 	$(addprefix ./internal/wiring/,consolesvc constraints devtool embedded/... orchestratorsvc process projectorsvc telemetry workersvc)
 # These packages start no goroutines of their own, so the race detector would only slow them down.
 SEQUENTIAL := ./docs ./examples/checkout ./examples/signup ./internal ./internal/wiring/constraints ./test/model ./test/mutation

@@ -20,7 +20,7 @@ import (
 // that test's file, and a string whose presence in the file shows that the test still checks the block.
 var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/reference/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
-	"console": {"docs/reference/taskctl.md": {"internal/ui/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/ui/cli/examples_test.go", "docs/orchestrator/operating.md"}},
+	"console": {"docs/reference/taskctl.md": {"internal/taskctl/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/taskctl/cli/examples_test.go", "docs/orchestrator/operating.md"}},
 	"kusto":   {"docs/reference/tracing.md": {"infra/check/contract_test.go", "kusto"}},
 	"js":      {"docs/reference/console-api.md": {"test/e2e/hosted_test.go", `manualBlock("console-api.md", "js")`}},
 	"nginx":   {"docs/reference/console.md": {"test/e2e/hosted_test.go", `manualBlock("console.md", "nginx")`}},
@@ -186,14 +186,14 @@ func readRepository(t *testing.T) *repository {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared := literals(t, filepath.Join(root, "internal", "service", "process"))
-	shared = append(shared, literals(t, filepath.Join(root, "internal", "operate", "auth"))...)
+	shared := literals(t, filepath.Join(root, "internal", "wiring", "process"))
+	shared = append(shared, literals(t, filepath.Join(root, "internal", "ui", "auth"))...)
 	shared = append(shared, literals(t, filepath.Join(root, "measure"))...)
 	for _, folder := range append(programs, filepath.Join(root, "emulator")) {
 		r.words[filepath.Base(folder)] = append(literals(t, folder), shared...)
 	}
 	for binary, dir := range map[string]string{
-		"taskctl": "internal/ui/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "infra/check/otel", "worker": "internal/wiring/workersvc",
+		"taskctl": "internal/taskctl/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "infra/check/otel", "worker": "internal/wiring/workersvc",
 		"orchestrator": "internal/wiring/orchestratorsvc", "projector": "internal/wiring/projectorsvc", "oneeffect": "internal/wiring/devtool",
 	} {
 		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)

@@ -46,7 +46,7 @@ func TestFlags_InPagesExist(t *testing.T) {
 // the operator to change those flags.
 func TestFlags_InValidationMessagesExist(t *testing.T) {
 	defined := definedFlags(t)
-	for _, text := range literals(t, filepath.Join(root, "internal", "service", "constraints")) {
+	for _, text := range literals(t, filepath.Join(root, "internal", "wiring", "constraints")) {
 		for _, name := range flagsIn(text) {
 			if !defined[name] {
 				t.Errorf("internal/wiring/constraints: %q: no program has the flag -%s", text, name)

@@ -187,7 +187,7 @@ var limitConstants = map[string]string{
 	"`wait`":                            "api.maxWait",
 	"Waiting requests (`-max-waiters`)": "catalog.DefaultWaiters",
 	"Runs of an execution":              "execution.MaxRuns",
-	"Executions in the list's index":    "api.maxIndexed",
+	"Executions in the list's index":    "catalog.maxIndexed",
 }
 
 var (

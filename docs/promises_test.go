@@ -89,6 +89,9 @@ func (all tree) of(p promise) []carrier {
 	if p.pkg == "internal/azure/outgoing" { // the tests of package outbox cover this package
 		return all.carriers["outbox "+p.number]
 	}
+	if p.pkg == "internal/orchestrator/catalog" { // its tests send requests to the API
+		return all.carriers["internal/ui/api "+p.number]
+	}
 	if p.pkg == "internal/core/exclusive" || p.pkg == "internal/core/schedule" { // only a whole worker shows some of their invariants
 		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/library "+p.number], all.carriers["test/model "+p.number])
 	}

@@ -28,9 +28,10 @@ var (
 	shipped   = []string{".", "client", "outbox", "internal", "!internal/wiring/embedded", "!internal/wiring/devtool"}
 	embedding = []string{".", "client", "outbox", "sqltx", "internal", "emulator", "examples", "infra"}
 	// frontEnd keeps the stored documents behind package tasks.
-	frontEnd  = []string{"!internal/core/claim", "!internal/core/execution"}
-	noTaskctl = []string{"!internal/ui/cli", "!internal/ui/command", "!internal/ui/taskfile"}
-	public    = []string{".", "client", "outbox", "sqltx"}
+	frontEnd = []string{"!internal/core/claim", "!internal/core/execution"}
+	// headless keeps the pages, the timeline and the command line out of a worker.
+	headless = []string{"!internal/ui", "!internal/taskctl"}
+	public   = []string{".", "client", "outbox", "sqltx"}
 )
 
 // pure lists the state machines and shared types. They import only each other, and do no I/O, logging or tracing.
@@ -65,20 +66,19 @@ var rules = map[string]rule{
 	},
 	"internal/ui/diagram":             {slices.Concat(pure, []string{"internal/tasks"}), noSystem, "diagram only draws a timeline"},
 	"internal/ui/auth":                {slices.Concat(pattern, []string{"internal/ui/api"}), nil, "auth identifies the caller and passes it to the API, which defines the roles"},
-	"internal/wiring":                 {slices.Concat(shipped, []string{"!internal/ui"}), nil, "wiring connects product packages, and imports neither a front end nor the emulator"},
-	"internal/wiring/consolesvc":      {slices.Concat(shipped, noTaskctl), nil, "the console serves the API and the dashboard"},
-	"internal/wiring/orchestratorsvc": {slices.Concat(shipped, noTaskctl), nil, "the orchestrator serves the API and the dashboard"},
+	"internal/wiring":                 {slices.Concat(shipped, headless), nil, "wiring connects product packages, and imports neither a front end nor the emulator"},
+	"internal/wiring/consolesvc":      {slices.Concat(shipped, []string{"!internal/taskctl"}), nil, "the console serves the API and the dashboard"},
+	"internal/wiring/orchestratorsvc": {slices.Concat(shipped, []string{"!internal/taskctl"}), nil, "the orchestrator serves the API and the dashboard"},
 	"internal/wiring/inventory":       {pattern, noSystem, "the sample projection builds on core alone"},
 	"internal/wiring/embedded":        {[]string{"emulator", "internal/wiring/process"}, nil, "the embedded emulators import no product code, so that the tests of any package can use them"},
 	"internal/wiring/devtool":         {embedding, nil, "the dev command runs the services on embedded emulators"},
-	"internal/ui/cli":                 {slices.Concat(shipped, frontEnd), nil, "taskctl never links the emulator, and imports neither claim nor execution"},
-	"internal/ui/command":             {slices.Concat(shipped, frontEnd), nil, "taskctl never links the emulator, and imports neither claim nor execution"},
-	"internal/ui/taskfile":            {slices.Concat(pattern, []string{"client", "internal/decode/content"}), noSystem, "taskfile decodes what its caller has opened, and uses no adapter"},
+	"internal/taskctl":                {slices.Concat(shipped, frontEnd), nil, "taskctl never links the emulator, and imports neither claim nor execution"},
+	"internal/taskctl/taskfile":       {slices.Concat(pattern, []string{"client", "internal/decode/content"}), noSystem, "taskfile decodes what its caller has opened, and uses no adapter"},
 
-	".":             {slices.Concat(shipped, frontEnd, []string{"!internal/ui", "!internal/wiring/inventory"}), nil, "the public API links neither the emulator, another front end nor the sample projection, and imports neither claim nor execution"},
+	".":             {slices.Concat(shipped, frontEnd, headless, []string{"!internal/wiring/inventory"}), nil, "the public API links neither the emulator, another front end nor the sample projection, and imports neither claim nor execution"},
 	"client":        {slices.Concat(pure, []string{"internal/tasks/apiclient"}), nil, "the API client speaks HTTP and links no service code"},
 	"outbox":        {[]string{"internal/azure/outgoing", "internal/azure/containerkeys", "internal/azure/watchdog"}, nil, "the outbox works on the user's own SDK clients, and links no service code"},
-	"sqltx":         {slices.Concat(shipped, []string{"!internal/ui", "!internal/wiring/inventory"}), onlyCommands, "sqltx builds on the public API, and links neither the emulator nor taskctl"},
+	"sqltx":         {slices.Concat(shipped, headless, []string{"!internal/wiring/inventory"}), onlyCommands, "sqltx builds on the public API, and links neither the emulator nor taskctl"},
 	"oneeffecttest": {embedding, nil, "the test kit runs the services on embedded emulators"},
 	"examples":      {public, nil, "an example uses only public packages"},
 	"cmd":           {shipped, nil, "a command imports product packages, and neither the emulator nor test code"},
@@ -114,15 +114,15 @@ var libraries = []struct {
 	{azure + "messaging/azservicebus", slices.Concat(sdkUsers, []string{".", "internal/azure", "!internal/azure/cosmos", "internal/wiring/devtool"}), "only its adapters, the APIs and the command that send, examples, benchmarks and test kits use the Service Bus SDK"},
 	{"github.com/Azure/go-amqp", []string{"internal/azure/servicebus", "internal/azure/outgoing"}, "only the packages that send handle AMQP, and the emulator has its own codec"},
 	{azure + "data/azcosmos", slices.Concat(sdkUsers, []string{"internal/azure", "!internal/azure/servicebus", "test/evidence/probe"}), "only its adapters, the outbox, examples, probes, benchmarks and test kits use the Cosmos DB SDK"},
-	{azure + "azidentity", []string{"internal/azure", "internal/call/yamlhandler", "internal/wiring/process", "internal/ui/cli"}, "only commands and adapters create credentials"},
-	{azure + "azcore", slices.Concat(sdkUsers, []string{".", "internal/azure", "internal/call/yamlhandler", "internal/wiring", "!internal/wiring/inventory", "internal/ui/cli", "test/evidence/probe"}), "SDK types stay out of services and state machines"},
+	{azure + "azidentity", []string{"internal/azure", "internal/call/yamlhandler", "internal/wiring/process", "internal/taskctl/cli"}, "only commands and adapters create credentials"},
+	{azure + "azcore", slices.Concat(sdkUsers, []string{".", "internal/azure", "internal/call/yamlhandler", "internal/wiring", "!internal/wiring/inventory", "internal/taskctl/cli", "test/evidence/probe"}), "SDK types stay out of services and state machines"},
 
 	{"go.opentelemetry.io/otel", []string{".", "outbox", "sqltx", "internal", "test/harness", "test/bench"}, "the client, the examples and the emulators are not traced"},
 	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"internal/ui/api", "internal/core/projector", "internal/wiring", "!internal/wiring/inventory", "internal/call", "test/harness"}, "only packages that serve or send HTTP instrument it"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"test/fixture/apitest", "test/evidence"}, "no product package validates JSON against a schema"},
 	{"github.com/go-json-experiment/json", []string{".", "client", "oneeffecttest", "cmd", "internal", "emulator", "test"}, "this package does not handle JSON"},
-	{"go.yaml.in/yaml/v4", []string{"internal/ui/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
-	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/ui/api", "internal/decode/content", "emulator/servicebus", "internal/ui/cli", "internal/ui/command", "internal/ui/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
+	{"go.yaml.in/yaml/v4", []string{"internal/taskctl/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
+	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/ui/api", "internal/decode/content", "emulator/servicebus", "internal/taskctl/cli", "internal/taskctl/command", "internal/taskctl/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
 	{"golang.org/x/sync", []string{"internal", "cmd", "examples", "oneeffecttest", "test/harness", "test/bench"}, "this package starts no groups of goroutines"},
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
 	{"go.opentelemetry.io/otel/exporters", []string{"internal/wiring/telemetry"}, "only internal/wiring/telemetry configures telemetry"},
@@ -138,9 +138,9 @@ var libraries = []struct {
 	{"github.com/coreos/go-oidc/v3", []string{"internal/ui/auth"}, "only internal/ui/auth validates tokens"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/ui/auth"}, "only internal/ui/auth validates tokens"},
 	{"golang.org/x/oauth2", []string{"internal/ui/auth", "internal/call/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
-	{"github.com/spf13/cobra", []string{"internal/ui/cli", "internal/ui/command", "test/drill"}, "only taskctl and the drills have nested subcommands"},
+	{"github.com/spf13/cobra", []string{"internal/taskctl/cli", "internal/taskctl/command", "test/drill"}, "only taskctl and the drills have nested subcommands"},
 	{"github.com/tmaxmax/go-sse", []string{"client"}, "only the API client reads the event stream"},
-	{"golang.org/x/sys/unix", []string{"internal/ui/command"}, "only taskctl needs the terminal width"},
+	{"golang.org/x/sys/unix", []string{"internal/taskctl/command"}, "only taskctl needs the terminal width"},
 	{"github.com/coder/websocket", []string{"emulator/door", "internal/azure/servicebus"}, "they are the two ends of AMQP over WebSocket"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/azure/servicebus"}, "only the emulator's configuration has comments in JSON; internal/azure/servicebus reads it for taskctl doctor"},
 	{"github.com/sosodev/duration", []string{"emulator", "internal/azure/servicebus", "internal/call/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},
@@ -157,7 +157,7 @@ func TestImports_FollowTheLayout(t *testing.T) {
 }
 
 // maxGroups limits the directories of internal/, so that its listing shows the design.
-const maxGroups = 10
+const maxGroups = 11
 
 func TestInternal_HasFewDirectories(t *testing.T) {
 	entries, err := os.ReadDir(".")

@@ -8,7 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"oneeffect/internal/ui/cli"
+	"oneeffect/internal/taskctl/cli"
 )
 
 func main() {

@@ -127,16 +127,19 @@ func (t *Task) WarnOfWithheld(c *claim.Claim) {
 
 // WorkerAttempts returns the claim's attempts by workers. It omits the entries that record an operator's or the
 // reconciler's write.
-func WorkerAttempts(c *claim.Claim) (attempts []wire.Attempt) {
+func WorkerAttempts(c *claim.Claim) []wire.Attempt {
 	if c.Workflow == nil && c.Starts == 0 && c.Fence <= 1 && LastError(c) == nil && c.Status != claim.StatusInProgress {
 		return nil
 	}
-	for _, a := range c.Attempts {
-		if a.End != claim.EndResolved {
-			attempts = append(attempts, wire.Attempt{
-				Fence: a.Fence, Owner: a.Owner, At: a.At, End: a.End, Trace: a.Trace, Busy: a.Busy, Lease: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: callsOf(a),
-			})
-		}
+	return slices.DeleteFunc(AttemptsOf(c.Attempts), func(a wire.Attempt) bool { return a.End == claim.EndResolved })
+}
+
+// AttemptsOf converts the stored history of a claim.
+func AttemptsOf(stored []claim.Attempt) (attempts []wire.Attempt) {
+	for _, a := range stored {
+		attempts = append(attempts, wire.Attempt{
+			Fence: a.Fence, Owner: a.Owner, At: a.At, End: a.End, Trace: a.Trace, Busy: a.Busy, Lease: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: callsOf(a),
+		})
 	}
 	return attempts
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/taskctl/cli"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/tasks/advice"
-	"oneeffect/internal/ui/cli"
-	"oneeffect/internal/ui/command"
 )
 
 // operator reads the advice and takes its steps.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/ui/cli"
+	"oneeffect/internal/taskctl/cli"
 	"oneeffect/internal/wiring/consolesvc"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
@@ -34,7 +34,7 @@ func TestOneTask_CostsTheSameBesideManyOthers(t *testing.T) {
 				w.t.Errorf("%s has failed", name)
 			}
 			for _, e := range w.Hub.Events(before) {
-				if e.Kind == "request" && strings.HasPrefix(e.Client, "operator") {
+				if e.Kind == "request" && (e.Client == "taskctl" || strings.HasPrefix(e.Client, "operator")) {
 					requests++
 				}
 			}

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/evidence"
 

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/preflight"
 	"oneeffect/internal/core/projector"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/inventory"
 	"oneeffect/internal/wiring/telemetry"
 	"oneeffect/test/evidence"

@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"strconv"
 
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/evidence/probe"
 
 	"github.com/spf13/cobra"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/drill"
 	"oneeffect/test/evidence"

@@ -3,7 +3,7 @@ package drill
 import (
 	"fmt"
 
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/evidence"
 
 	"github.com/spf13/cobra"

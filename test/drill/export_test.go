@@ -3,7 +3,7 @@ package drill
 import (
 	"strings"
 
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/azure/preflight"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/test/drill"
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"

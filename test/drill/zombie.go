@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 
 	"github.com/spf13/cobra"
 )

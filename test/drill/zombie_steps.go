@@ -20,7 +20,7 @@ import (
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/telemetry"
 )
 

@@ -13,8 +13,8 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/typestate"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/tasks/advice"
-	"oneeffect/internal/ui/command"
 	"oneeffect/internal/wiring/consolesvc"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/claim"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 )
 
 func TestWorker_RejectsACancelOrEraseByAChildsName(t *testing.T) {

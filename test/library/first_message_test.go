@@ -9,7 +9,7 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/decode/decoder"
-	"oneeffect/internal/ui/command"
+	"oneeffect/internal/taskctl/command"
 	"oneeffect/oneeffecttest"
 )
 

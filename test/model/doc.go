@@ -159,7 +159,7 @@
 // # Former ids
 //
 // Setting -type-from changes the ids of claims. A claim that already exists keeps its former id.
-// This search runs worker.Worker.Handle and operator.Operator.SignalKey, and tries every order of their
+// This search runs worker.Worker.Handle and queues.Source.Signal, and tries every order of their
 // requests. A workflow has started before -type-from was set, and is sleeping or waiting. Two signals are
 // sent, one after the other. The sender's replica lags, so the sender finds no stored message types.
 // The worker may crash before any request.
@@ -207,7 +207,7 @@
 //
 // This search follows a workflow with one step and one wait, for two runs, or three with -deep. An operator may cancel,
 // discard, record a repair, note a queued replay or resolve, and a signal may be sent, in every state. These steps are
-// claim.Stop, Discard, ChooseRepair, QueueRun and Resolve, and operator.Operator.Signal. The search has no queue: each
+// claim.Stop, Discard, ChooseRepair, QueueRun and Resolve, and queues.Source.Signal. The search has no queue: each
 // of three payloads may arrive at any time and for any run, as a duplicate, a replay, a resubmit or a repair. That
 // includes a repair whose message is lost, and one that was never recorded. The holder may die before or after its
 // call. Reads are current, and no write is lost. In every state:
@@ -224,7 +224,7 @@
 // A second pass starts from the claims that release 0.4.0 may have stored: the run that Claim.NextRepair names has started
 // with any payload. The invariants still hold, except that such a run may read a signal that was meant for the repair.
 //
-// A third pass has one run fewer, and adds operator.Operator.Start and claim.Manager.MarkDone in every state. A start may have
+// A third pass has one run fewer, and adds queues.Source.Start and claim.Manager.MarkDone in every state. A start may have
 // another payload, or miss the claim, as if it had read long before. Its send or write may fail, and the write may lose
 // its response. The same invariants hold, and (claim/C42):
 //

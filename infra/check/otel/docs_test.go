@@ -38,7 +38,7 @@ func TestDocs_ListEveryTelemetryName(t *testing.T) {
 	code, docs := map[string]bool{}, map[string]bool{}
 	for _, folder := range []string{
 		"fleet/admission", "core/worker", "orchestrator", "core/projector", "azure/servicebus", "azure/servicebus/safesdk", "azure/cosmos",
-		"call/yamlhandler", "call/httpcall", "azure/outgoing", "service/process", "service/workersvc",
+		"call/yamlhandler", "call/httpcall", "azure/outgoing", "wiring/process", "wiring/workersvc",
 	} {
 		files, err := filepath.Glob("../../../internal/" + folder + "/*.go")
 		if err != nil || len(files) == 0 {

@@ -29,7 +29,7 @@ func listAll(env *apitest.Env) (sorted, all int) {
 	return sorted, all
 }
 
-// The list has every execution despite constant writes and a partition split (api/O3).
+// The list has every execution despite constant writes and a partition split (catalog/O3).
 func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) {
 	for _, test := range []struct{ partitions, split int }{{50, 2}, {1, 9}} {
 		apitest.RunCluster(t, test.partitions, func(t *testing.T, c *apitest.Cluster) {
@@ -64,7 +64,7 @@ func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) {
 	}
 }
 
-// The change feed is not read while no client lists or watches executions (api/O3).
+// The change feed is not read while no client lists or watches executions (catalog/O3).
 func TestFollow_RestsUntilThereIsAReader(t *testing.T) {
 	apitest.RunCluster(t, 50, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
@@ -122,7 +122,7 @@ func TestFollow_StartupCostDoesNotGrowWithHistory(t *testing.T) {
 	}
 }
 
-// The list shows the newest executions even after a burst that is too large to read from the change feed (api/O3).
+// The list shows the newest executions even after a burst that is too large to read from the change feed (catalog/O3).
 func TestFollow_ListsTheNewestAfterABurst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
@@ -162,7 +162,7 @@ func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
 	})
 }
 
-// Server.Changed receives only new changes, not the history that the server loads into memory at startup (api/O3).
+// Server.Changed receives only new changes, not the history that the server loads into memory at startup (catalog/O3).
 func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		var mu sync.Mutex
@@ -190,7 +190,7 @@ func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) {
 }
 
 // A reload of the index skips part of the change feed, so subscribers never receive those changes. They must be
-// notified of every reload, so that they refresh (api/O3).
+// notified of every reload, so that they refresh (catalog/O3).
 func TestFollow_ReportsEveryReload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reported := make(chan []execution.Summary, 100)

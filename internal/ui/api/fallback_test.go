@@ -12,7 +12,7 @@ import (
 )
 
 // If Cosmos DB rejects change feed reads, the API keeps its list of executions current with a query instead
-// (api/O3, cosmos/K11).
+// (catalog/O3, cosmos/K11).
 func TestFollow_ListsWithoutTheChangeFeed(t *testing.T) {
 	for _, test := range []struct {
 		status int
@@ -65,7 +65,7 @@ func containsOperation(events []control.Event, operation string) bool {
 }
 
 // The query that replaces the change feed must miss no execution. Here it returns several pages, and a lagging
-// replica shows each write only after a later run of the query has started (api/O3, cosmos/K11).
+// replica shows each write only after a later run of the query has started (catalog/O3, cosmos/K11).
 func TestFollow_WithoutTheChangeFeedMissesNothingOnALaggingReplica(t *testing.T) {
 	apitest.RunCluster(t, 3, func(t *testing.T, c *apitest.Cluster) {
 		writer, reader := c.Replica(), c.Replica()

@@ -49,7 +49,7 @@ func ids(p page) string {
 	return strings.Join(list, " ")
 }
 
-// The list shows executions newest first, each with its current status (api/O3).
+// The list shows executions newest first, each with its current status (catalog/O3).
 func TestList_NewestFirstWithCurrentStatus(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		if w := env.Do(http.MethodGet, "/v1/executions", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
@@ -267,7 +267,7 @@ func BenchmarkNewest(b *testing.B) {
 	}
 }
 
-// The parameter q searches the text of the newest executions (api/O3).
+// The parameter q searches the text of the newest executions (catalog/O3).
 func TestList_SearchesText(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for i := range 12 {

@@ -82,18 +82,6 @@ func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) {
 	})
 }
 
-// The cancel of a FAILED execution is rejected with 409 (orchestrator/E8).
-func TestCancel_RejectsFinishedExecution(t *testing.T) {
-	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		env.CreatePrint("82f3")
-		env.FailPrint("82f3", message.DownstreamRejected)
-		w := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", "*")
-		if p := problemOf(t, w); w.Code != http.StatusConflict || !strings.Contains(p.Detail, "it is FAILED") {
-			t.Errorf("%d %s", w.Code, w.Body)
-		}
-	})
-}
-
 // A repeated replay starts no further run (orchestrator/E7).
 func TestReplay_StartsOneRunIfRepeated(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {

@@ -18,7 +18,7 @@ import (
 )
 
 // The API stops reading the change feed while it is idle. The next request waits until the in-memory index of
-// executions has caught up (api/O3).
+// executions has caught up (catalog/O3).
 func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) {
 	for path, want := range map[string]string{
 		"/v1/executions?status=COMPLETED": `"executionId":"early"`,
@@ -46,7 +46,7 @@ func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) {
 	}
 }
 
-// The change feed is suspended some time after the last request, even if executions keep changing (api/O3).
+// The change feed is suspended some time after the last request, even if executions keep changing (catalog/O3).
 func TestReaders_FeedStopsAfterTheLastRequestDespiteChanges(t *testing.T) {
 	for path, follows := range map[string]time.Duration{"/v1/executions": 30 * time.Second, "/v1/overview": 10 * time.Minute} {
 		apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
@@ -67,7 +67,7 @@ func TestReaders_FeedStopsAfterTheLastRequestDespiteChanges(t *testing.T) {
 	}
 }
 
-// Catching up has a limited cost, however long the change feed was suspended (api/O3).
+// Catching up has a limited cost, however long the change feed was suspended (catalog/O3).
 func TestReaders_CatchUpCostDoesNotGrowWithTheQuietTime(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		env, feed := c.Replica(), &steadyFeed{interval: 10 * time.Millisecond}
@@ -98,7 +98,7 @@ func (f *slowFeed) Changed(ctx context.Context, since time.Time, after string, l
 }
 
 // While the in-memory index of executions is slow to catch up with the change feed, the API returns 503 instead of
-// outdated rows (api/O3).
+// outdated rows (catalog/O3).
 func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &slowFeed{env.Views, 15 * time.Second}
@@ -117,7 +117,7 @@ func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) {
 	})
 }
 
-// The index still catches up after a failed read of the change feed (api/O3).
+// The index still catches up after a failed read of the change feed (catalog/O3).
 func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) {
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusBadRequest} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -132,7 +132,7 @@ func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) {
 	}
 }
 
-// A replica that is shutting down cannot catch up, so it returns 503 instead of outdated rows (api/O3).
+// A replica that is shutting down cannot catch up, so it returns 503 instead of outdated rows (catalog/O3).
 func TestReaders_DrainingReplicaShowsNoOldRows(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		stop := follow(env)
@@ -177,7 +177,7 @@ func withFailingCatchUp(t *testing.T, test func(t *testing.T, env *apitest.Env, 
 	}
 }
 
-// While the index cannot catch up, responses report the cause instead of outdated rows (api/O3).
+// While the index cannot catch up, responses report the cause instead of outdated rows (catalog/O3).
 func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 	withFailingCatchUp(t, func(t *testing.T, env *apitest.Env, _ *failingFeed) {
 		const cause = "change feed"
@@ -203,7 +203,7 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 }
 
 // If the index fails to catch up with the change feed, the read is retried without a backoff, but only while
-// clients request the list (api/O3).
+// clients request the list (catalog/O3).
 func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) {
 	withFailingCatchUp(t, func(t *testing.T, env *apitest.Env, feed *failingFeed) {
 		started := time.Now()
@@ -229,7 +229,7 @@ func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) 
 	})
 }
 
-// A request at startup waits until the index has been loaded (api/O3).
+// A request at startup waits until the index has been loaded (catalog/O3).
 func TestReaders_WaitForTheFirstLoad(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("early")

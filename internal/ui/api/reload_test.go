@@ -55,7 +55,7 @@ func wantBody(env *apitest.Env, path string, status int, want string) {
 }
 
 // A burst of submissions makes the server reload its in-memory index of executions, which drops the older ones. GET
-// /v1/types must still list their task types, with each type's warnings (api/O3).
+// /v1/types must still list their task types, with each type's warnings (catalog/O3).
 func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &burstViews{Views: env.Views}
@@ -92,7 +92,7 @@ func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 }
 
 // If queries fail while the server reloads its in-memory index of executions, it repeats them later and completes the
-// index (api/O3).
+// index (catalog/O3).
 func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		views := &burstViews{Views: env.Views}
@@ -116,7 +116,7 @@ func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) {
 }
 
 // While the change feed fails, the overview and the lists of executions, types and workers warn that they are
-// stale (api/O3).
+// stale (catalog/O3).
 func TestFollow_FailingFeedMarksEveryListAsStale(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "answer", Status: http.StatusServiceUnavailable}, {Do: "delay", Delay: control.Duration(time.Minute)}} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {

@@ -37,7 +37,7 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 }
 
 // The Cosmos DB account is replaced by a copy that lacks the last writes. The server must reload its in-memory index of
-// executions (api/O3).
+// executions (catalog/O3).
 func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		written int    // executions written to the replacement account before the next read of the change feed
@@ -80,7 +80,7 @@ func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 }
 
 // A lagging Cosmos DB replica lacks the last writes, as a restored account does. The server must tell the two apart,
-// and not reload its in-memory index for mere lag (api/O3).
+// and not reload its in-memory index for mere lag (catalog/O3).
 func TestFollow_DoesNotReloadForALaggingReplica(t *testing.T) {
 	fixture.Run(t, fixture.Options{}, func(t *testing.T, f *fixture.Fixture) {
 		f.Must(f.Hub.SetLag("", control.Lag{Commits: 100}))

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"
 )
 
@@ -43,6 +44,7 @@ var templateFuncs = template.FuncMap{
 	"program":      registry.Program,
 	"runs":         registry.Runs,
 	"dataStart":    dataStart,
+	"attemptsOf":   tasks.AttemptsOf,
 	"describeSent": wire.Describe,
 	"join":         strings.Join,
 	"sentence":     sentence,

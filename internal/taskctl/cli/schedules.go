@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"oneeffect/internal/azure/cosmos"
+	"oneeffect/internal/core/schedule"
+	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
+	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
+)
+
+func (a *app) schedules() *cobra.Command {
+	c := &cobra.Command{
+		Use: "schedules", Short: "Show the schedules of an existing queue's workers", Args: cobra.NoArgs,
+		Long: `Show each schedule that the current workers of an existing queue have registered: its
+expression, last task and next time, and why it waits. Times are in UTC.
+
+A missed time has passed and has not started yet. A skipped time never starts by itself:
+the command prints how to run each of the last ten, for 21 days or until it has a task.
+For a time that started under another name before a rollback, it prints that task's key.`,
+		Example: `  taskctl schedules --queue jobs`,
+	}
+	t := &target{app: a, readsClaims: true, everywhere: true}
+	return t.runEach(c, a.requireExistingQueue("the orchestrator has no schedules"), func(c *cobra.Command, _ []string) error { return t.listSchedules(c.Context()) })
+}
+
+func (t *target) listSchedules(ctx context.Context) error {
+	a := t.app
+	op, err := t.open(ctx)
+	if err != nil {
+		return err
+	}
+	if op.CheckRegistered() != nil {
+		return command.Failed(fmt.Errorf("no worker of %s is registered", t.source.Entity()), "check the source and --cosmos-database; taskctl workers lists the sources")
+	}
+	views, err := op.Schedules(ctx)
+	if err != nil {
+		return command.EndpointError(a.Endpoint, err)
+	}
+	var rows [][]string
+	var next []string
+	for _, v := range views {
+		last, waiting := cmp.Or(v.Last, &queues.ScheduledTask{}), cmp.Or(v.Waiting, &queues.ScheduleWait{})
+		rows = append(rows, []string{
+			plain(v.Type), plain(v.Cron), plain(v.Zone), cmp.Or(plain(last.Key), "-"), cmp.Or(last.Status, "-"), formatTime(v.Next),
+			strconv.Itoa(v.Missed), strconv.Itoa(v.Skipped), cmp.Or(waiting.Reason, "-"),
+		})
+		if v.Waiting != nil {
+			next = append(next, v.Type+": "+waiting.Description+"; "+waiting.Remedy)
+		}
+		if last.Status == string(tasks.Failed) {
+			next = append(next, v.Type+": its last task has failed; for the next steps: "+commandLine("get", []string{last.Key}, t.flags()))
+		}
+		for _, task := range v.Renamed {
+			next = append(next, v.Type+": "+formatTime(task.Due)+" was skipped, because it had started under another name, as "+task.Key+when(task.Unfinished(), "; but that task is "+task.Status+": "+finishRenamed(task, t.flags())))
+		}
+		for _, due := range v.NotRun {
+			next = append(next, v.Type+": only if this skipped time is needed: "+commandLine("start", []string{schedule.Key(v.Type, due), v.Type}, t.flags()))
+		}
+	}
+	err = a.Print(map[string][]queues.ScheduleView{"schedules": views}, []string{"TYPE", "CRON", "ZONE", "LAST TASK", "STATUS", "NEXT", "MISSED", "SKIPPED", "WAITING"}, rows)
+	if a.printNext(next); len(views) == 0 {
+		fmt.Fprintf(a.Stderr, "no current worker of %s has a schedule\n", t.source.Entity())
+	}
+	return err
+}
+
+// finishRenamed returns the advice for an unfinished task of a schedule's other name, whose handler a rollback may have removed.
+func finishRenamed(task queues.ScheduledTask, flags string) string {
+	return "deploy its handler without the schedule, unless a worker has it; then, for the next steps: " + commandLine("get", []string{task.Key}, flags)
+}
+
+// addSchedules checks the schedules of a source's current workers. A late one is broken, and one that waits for another
+// reason gets a warning.
+func (d *deployment) addSchedules(ctx context.Context, db *cosmos.Database, fleet registry.Fleet, source string) {
+	current := fleet.Current(source)
+	if len(current) == 0 {
+		return
+	}
+	op := storeSource(db, fleet, current[0].Setup)
+	views, err := op.Schedules(ctx)
+	if err != nil {
+		d.findings = append(d.findings, finding{Check: plain(source), State: stateUnknown, Detail: "not checked: its schedules: " + plain(err.Error())})
+	}
+	for _, v := range views {
+		name, state := "schedule "+plain(v.Type), "its next time is "+formatTime(v.Next)
+		if d.addBlockedSchedule(ctx, op, name, v) {
+			continue
+		}
+		if v.Missed > 0 {
+			state = fmt.Sprintf("%d missed since %s", v.Missed, formatTime(v.FirstMissed))
+		}
+		unfinished := slices.IndexFunc(v.Renamed, queues.ScheduledTask.Unfinished)
+		switch w := v.Waiting; {
+		case w == nil && v.Last != nil && v.Last.Status == string(tasks.Failed):
+			d.warn(name, plain(state+"; its last task has failed"), plain("for the next steps: "+commandLine("get", []string{v.Last.Key}, op.From.Flags())))
+		case w == nil && unfinished >= 0:
+			task := v.Renamed[unfinished]
+			d.warn(name, plain(state+"; "+task.Key+", which has one of its times under another name, is "+task.Status), plain(finishRenamed(task, op.From.Flags())))
+		case w == nil && len(v.NotRun) > 0 && v.Policy == message.MissedAll:
+			d.warn(name, state+"; skipped times have not run", "taskctl schedules shows how to run them")
+		case w == nil:
+			d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: state})
+		case v.Late:
+			d.findings = append(d.findings, finding{name, stateBroken, plain("is late, " + state + "; " + w.Description), plain(w.Remedy)})
+		default:
+			d.warn(name, plain(state+"; "+w.Description), plain(w.Remedy))
+		}
+	}
+}
