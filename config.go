@@ -64,10 +64,13 @@ type Config struct {
 	Database string
 	// ClaimsContainer (-claims-container) is the container that stores each task's claim. The default is "claims".
 	ClaimsContainer string
-	// Keep (-keep) is how long a claim is retained after its last write. A worker recognises a duplicate only while the
-	// claim exists. The default is 30 days, so if an order completes on 1 March and is resent on 5 April, the customer
-	// is charged again. Set Keep to longer than your producer may resend.
+	// Keep (-keep) is how long a finished task's data stays, such as its key, result and labels. The default is 30 days.
+	// On an existing queue, a running worker then replaces the claim with a marker, which still recognises a duplicate.
 	Keep time.Duration
+	// Forget (-forget) is how long the key of a completed or cancelled task of an existing queue is remembered. By default
+	// that is for good. Set it only if you reuse keys, or must not retain their hashes: an order that is resent after
+	// Forget is charged again. It is at least Keep, and at most 60 years.
+	Forget time.Duration
 
 	// Format (-format) specifies how messages are decoded, and is one of the Format constants. The default is
 	// [FormatTask], or [FormatJSON] for a worker that has only projections. Every format but FormatTask selects
@@ -201,6 +204,7 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 		bind(&c.Concurrency, &s.Slots),
 		bind(&c.MaxAttempts, &s.MaxAttempts),
 		bind(&c.Keep, &s.Keep),
+		bind(&c.Forget, &s.Forget),
 		bind(&c.LockDuration, &s.Lock),
 		bind(&c.ShutdownGrace, &s.Grace),
 		bind(&c.ProbeAddress, &s.Probes),

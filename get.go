@@ -57,7 +57,8 @@ type TaskInfo struct {
 	Failure  *TaskFailure // nil unless the task has failed, or had failed when it was cancelled
 	Warnings []string     // for people, such as a signal that the workflow never read, or a child's successor
 
-	Erased        bool // see [Worker.Erase]
+	Erased        bool // see [Worker.Erase]; also set if Expired is
+	Expired       bool // [Config.Keep] has passed, so only the status and the effect remain
 	DoneElsewhere bool // taskctl mark-done has recorded that another consumer did the task; Status is StatusCancelled
 }
 
@@ -113,7 +114,7 @@ func infoOf(t tasks.Task) TaskInfo {
 	info := TaskInfo{
 		ID: t.ID, Type: t.Type, Labels: t.Labels, UpdatedAt: t.Stored.UpdatedAt, Status: Status(t.Status), Effect: Effect(t.Effect),
 		Result: json.RawMessage(t.StoredValue()), AppliedSteps: t.AppliedSteps(), Progress: json.RawMessage(t.Progress), Warnings: t.StoredWarnings(),
-		Erased: t.Erasure != nil, DoneElsewhere: t.DoneElsewhere,
+		Erased: t.Erasure != nil, Expired: t.Expired, DoneElsewhere: t.DoneElsewhere,
 	}
 	if t.Erasure == nil {
 		info.Ref = Ref{Key: t.Key, MessageType: t.MessageType}

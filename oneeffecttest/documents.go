@@ -51,7 +51,7 @@ func (d *documents) committed(container string, versions []cosmos.Version) {
 			d.scheduleWritten(v.ID, v.Text)
 		case container == d.claimsContainer:
 			var c claim.Claim
-			if !housekeeping(v.ID) && jsonv2.Unmarshal(v.Text, &c) == nil {
+			if !housekeeping(v.ID) && jsonv2.Unmarshal(v.Text, &c) == nil && !c.Expired() {
 				d.values.insertInto(&c)
 				d.claimWritten(c)
 			}

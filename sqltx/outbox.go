@@ -62,7 +62,7 @@ type outbox struct {
 // newOutbox makes the Worker of db send the rows, and delete old receipts.
 func newOutbox(db *DB) *outbox {
 	o := &outbox{DB: db}
-	o.setup, o.invalid = workersvc.AddOutbox(db.worker, workersvc.SQLOutbox{Run: o.run, Backlog: o.backlog})
+	o.setup, o.invalid = workersvc.AddOutbox(db.worker, workersvc.SQLOutbox{Run: o.run, Receipts: receiptLifetime, Backlog: o.backlog})
 	return o
 }
 

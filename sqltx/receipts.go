@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strconv"
 	"time"
 )
@@ -13,7 +12,7 @@ import (
 // Both times count from a step's first call.
 const (
 	keyWindow       = 21 * 24 * time.Hour
-	receiptLifetime = 28 * 24 * time.Hour // ends before a claim expires by default
+	receiptLifetime = 28 * 24 * time.Hour // a worker rejects a shorter -forget
 )
 
 var receipts = table{"oneeffect_receipts", `create table if not exists oneeffect_receipts (
@@ -76,14 +75,6 @@ func (r receipt) read(ctx context.Context) (result []byte, err error) {
 	const query = "select result from oneeffect_receipts where key_hash = $1 and min_attempt is null"
 	err = r.pool.QueryRowContext(ctx, r.bind(query), r.hash).Scan(&result)
 	return result, err
-}
-
-// warnOfShortKeep logs a warning if a receipt can outlive its claim, whose retention is keep.
-func warnOfShortKeep(ctx context.Context, log *slog.Logger, keep time.Duration) {
-	if keep < receiptLifetime {
-		log.WarnContext(ctx, "a task that reuses the key of an expired claim skips its SQL steps, because their receipts still exist",
-			"keep", keep, "remedy", "set -keep (Config.Keep) to at least 28 days (672h), or never reuse a key")
-	}
 }
 
 // deleteBatch limits the rows of one statement, so that its locks are brief.

@@ -58,7 +58,6 @@ type result struct {
 
 // run implements workersvc.SQLOutbox.Run.
 func (o *outbox) run(ctx context.Context, log *slog.Logger, keep time.Duration, report func(time.Duration)) {
-	warnOfShortKeep(ctx, log, keep)
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() {

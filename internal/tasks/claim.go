@@ -22,7 +22,7 @@ func statusOfClaim(c *claim.Claim) execution.Status {
 // advice for a replay: those come from the task's dead letter.
 func OfClaim(s claim.Stored, now time.Time) Task {
 	c := &s.Claim
-	t := Task{Stored: &s, ETag: string(s.ETag), Labels: c.Labels, Execution: execution.Execution{ID: c.ID, Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c), Erasure: (*execution.Erasure)(c.Erasure)}, Effect: ReportedEffect(c), Discarded: c.Discarded()}
+	t := Task{Stored: &s, ETag: string(s.ETag), Labels: c.Labels, Execution: execution.Execution{ID: c.ID, Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c), Erasure: (*execution.Erasure)(c.Erasure)}, Effect: ReportedEffect(c), Discarded: c.Discarded(), Expired: c.Expired()}
 	if c.Origin != nil {
 		t.Key, t.MessageType, t.DoneElsewhere = c.Origin.Key, c.Origin.Type, c.DoneElsewhere()
 	}

@@ -32,6 +32,7 @@ type Task struct {
 	Warnings  []string          `json:"warnings,omitempty"`
 	Replay    *wire.Eligibility `json:"replay,omitzero"` // set for a FAILED task
 	Discarded bool              `json:"discarded,omitzero"`
+	Expired   bool              `json:"expired,omitzero"` // see claim.Claim.Expired
 	Repairs   []wire.Repair     `json:"repairs,omitempty"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // the step that a resolve would apply to; set for a FAILED task

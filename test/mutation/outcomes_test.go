@@ -215,7 +215,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"C2", "results are read as Cosmos DB rewrote them", "azure/cosmos/claim.go",
-		`return claim.NewStored(document.Claim(),`, `document.Exact = nil; return claim.NewStored(document.Claim(),`,
+		`return document.Stored(`, `document.Exact = nil; return document.Stored(`,
 		"core/worker.TestResults_AreStoredExactly",
 	},
 }

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/azure/paging"
 	"oneeffect/internal/core/claim"
@@ -71,6 +73,9 @@ func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 		stored, err = storedClaim(response)
 		return err
 	}))
+	if err == nil && stored.Forgotten(0) {
+		err = claim.ErrForgotten
+	}
 	return stored, err
 }
 
@@ -89,17 +94,18 @@ func storedClaim(response azcosmos.ItemResponse) (claim.Stored, error) {
 	if err != nil {
 		return claim.Stored{}, err
 	}
-	return claim.NewStored(document.Claim(), claim.ETag(response.ETag), written, now), nil
+	return document.Stored(claim.ETag(response.ETag), written, now), nil
 }
 
 // claimDocuments spares each write of a claim an allocation of over 1 KB: encoding moves its argument to the heap.
 var claimDocuments = sync.Pool{New: func() any { return new(claim.Document) }}
 
-func encodeClaim(c *claim.Claim) ([]byte, error) {
+func encodeClaim(c *claim.Claim, now time.Time) ([]byte, error) {
 	document := claimDocuments.Get().(*claim.Document)
 	*document = c.ForStorage()
-	text, err := encode(document)
-	*document = claim.Document{} // the pool must not retain a task's data
+	document.SetLifetime(now)
+	text, err := encode(document, json.OmitZeroStructFields(c.Expired())) // markers are stored for good
+	*document = claim.Document{}                                          // the pool must not retain a task's data
 	claimDocuments.Put(document)
 	return text, err
 }
@@ -130,7 +136,7 @@ func (r *claimRecord) Delete(ctx context.Context, unchanged claim.ETag) error {
 
 // write sends one version of the claim and returns its ETag.
 func (r *claimRecord) write(ctx context.Context, o operation, c claim.Claim, send func(context.Context, *azcosmos.ContainerClient, []byte) (azcosmos.ItemResponse, error)) (claim.ETag, error) {
-	document, err := encodeClaim(&c)
+	document, err := encodeClaim(&c, time.Now().Add(r.d.ClockSkew()))
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", o.name, r.id, err)
 	}

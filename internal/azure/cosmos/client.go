@@ -131,6 +131,7 @@ type Database struct {
 	transfers chan struct{} // a semaphore; see transferValue
 	traces    bool          // tracing is enabled
 
+	throttles      atomic.Int64                     // see Finder.Throttles
 	formatChecked  atomic.Bool                      // see CheckFormat
 	formatAbsent   atomic.Bool                      // see CheckFormatIfAny
 	labelIndexSeen atomic.Pointer[time.Time]        // see requireLabelIndex
@@ -157,6 +158,11 @@ func Open(o Options) (*Database, error) {
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	d := &Database{options: o, traces: o.Tracing.NewTracer("oneeffect/cosmos", "").Enabled()}
+	d.options.Throttled = func() {
+		if d.throttles.Add(1); o.Throttled != nil {
+			o.Throttled()
+		}
+	}
 	d.transfers = make(chan struct{}, maxValueTransfers)
 	errs := o.check()
 	if o.Key != "" {

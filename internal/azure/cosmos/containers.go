@@ -25,6 +25,7 @@ const (
 	pathStatus   = "/status/?"
 	pathTaskType = "/taskType/?"
 	pathConsumer = "/origin/consumer/?"
+	pathWaiting  = "/waiting/reason/?"
 	pathLabels   = "/labels/*"
 	pathETag     = `/"_etag"/?`
 )
@@ -47,7 +48,7 @@ func Table() []Container {
 	return []Container{
 		{
 			ID: containerClaims, Key: "/id", TTL: perItem,
-			Indexed:      []string{pathStatus, "/notBefore/?", "/waiting/reason/?", pathTaskType, pathConsumer, "/origin/key/?", pathChildName, pathLabels},
+			Indexed:      []string{pathStatus, "/notBefore/?", pathWaiting, pathTaskType, pathConsumer, "/origin/key/?", pathChildName, pathLabels},
 			IndexBenefit: ", and the searches for overdue tasks, waiting tasks, a type or a key then need not read other claims, which can leave them incomplete; without /labels/*, a search by label fails",
 		},
 		{

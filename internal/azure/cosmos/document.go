@@ -15,8 +15,8 @@ import (
 )
 
 // encode marshals a document. Empty slices become [], and times keep their nanoseconds.
-func encode[T any](record T) ([]byte, error) {
-	text, err := json.Marshal(&record) // passing a pointer avoids copying the record
+func encode[T any](record T, options ...json.Options) ([]byte, error) {
+	text, err := json.Marshal(&record, options...) // passing a pointer avoids copying the record
 	if err != nil {
 		return nil, fmt.Errorf("encode: %w: %w", message.ErrRefused, err)
 	}

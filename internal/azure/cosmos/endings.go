@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	queryEndings = "SELECT c.taskType, c.status, c.origin.consumer, c._ts FROM c WHERE c._ts >= @from AND c._ts < @to"
+	queryEndings = "SELECT c.taskType, c.status, c.origin.consumer, c._ts, (c.holderWrite.w = c.w OR c.waiting.reason = '" + claim.WaitExpired + "' OR c.waiting.ageSeconds > 0) AS older" +
+		" FROM c WHERE c._ts >= @from AND c._ts < @to"
 
 	maxEndingUnits = 500
 	// endingReserve is the part of maxEndingUnits that no page is planned to spend. It pays for the two reads that precede
@@ -28,7 +29,7 @@ const (
 // maxEndingUnits, it returns those of a shorter period.
 //
 // The gateway rejects COUNT, GROUP BY and ORDER BY across partitions. So Endings steps back through periods of _ts, reads
-// four fields of each claim, and keeps only the periods that it has read to their end.
+// a few fields of each claim, and keeps only the periods that it has read to their end.
 func (f Finder) Endings(ctx context.Context, consumer string, period time.Duration) (found claim.Endings, _ error) {
 	container, err := f.d.readContainer(ctx, f.d.options.Containers.resolve(containerClaims))
 	if err != nil {
@@ -41,6 +42,9 @@ func (f Finder) Endings(ctx context.Context, consumer string, period time.Durati
 	}
 	if indexes(container, pathConsumer) {
 		s.where.in("c.origin.consumer", consumer)
+	}
+	if s.where.text != "" && indexes(container, pathWaiting) {
+		s.where.text += " AND " + noMarker
 	}
 	now, err := f.now(ctx)
 	if err != nil {
@@ -86,7 +90,7 @@ func (s *endingSearch) read(ctx context.Context, from, to time.Time) (tasks []cl
 			return nil, 0, false, err
 		}
 		for _, r := range rows {
-			if r.Consumer == s.consumer && (r.Status == claim.StatusCompleted || r.Status == claim.StatusFailed) {
+			if r.Consumer == s.consumer && !r.Older && (r.Status == claim.StatusCompleted || r.Status == claim.StatusFailed) {
 				tasks = append(tasks, claim.Ending{Type: r.TaskType, Failed: r.Status == claim.StatusFailed, At: time.Unix(r.Written, 0)})
 			}
 		}
@@ -101,6 +105,7 @@ type endingRow struct {
 	Status   claim.Status `json:"status"`
 	Consumer string       `json:"consumer"`
 	Written  int64        `json:"_ts"`
+	Older    bool         `json:"older"` // the task had ended before this write
 }
 
 // page reads one page, and advances the continuation token. The price of a page is known only afterwards, and grows with

@@ -135,7 +135,7 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	o.measured = d.meters.enabled(ctx)
 	start := time.Now()
 	err = send(context.WithValue(ctx, operationKey{}, o), c)
-	if rolledBack, ok := errors.AsType[batchError](err); ok && o.rolledBack(rolledBack) && d.options.Throttled != nil {
+	if rolledBack, ok := errors.AsType[batchError](err); ok && o.rolledBack(rolledBack) {
 		d.options.Throttled()
 	}
 	if cost := delivery.RequestUnitsOf(ctx); cost != nil {

@@ -65,7 +65,7 @@ func (c *conditions) in(field string, values ...string) {
 	}
 }
 
-// conditionsOf returns the conditions of a filter on labels and status, and those on consumer and type if use accepts
+// conditionsOf returns the conditions of a filter on labels and status, and those on markers, consumer and type if use accepts
 // their index path.
 func (f Finder) conditionsOf(ctx context.Context, filter claim.Filter, use func(path string) bool) (where conditions, _ error) {
 	if err := filter.Check(); err != nil {
@@ -87,6 +87,9 @@ func (f Finder) conditionsOf(ctx context.Context, filter claim.Filter, use func(
 		}
 	}
 	where.in("c.status", statuses...)
+	if use(pathWaiting) {
+		where.text += " AND " + noMarker
+	}
 	if use(pathConsumer) {
 		where.in("c.origin.consumer", filter.Consumer)
 	}

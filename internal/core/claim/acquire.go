@@ -14,7 +14,8 @@ type Policy struct {
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
 	ChallengerMargin time.Duration // another worker waits this long after the lease has expired before it takes over
 	MaxStarts        int           // the task fails after this many attempts that lost their lease (Claim.Starts)
-	Retention        time.Duration // retention of a claim after its last write
+	Retention        time.Duration // -keep: how long a task's data stays after the last write of its claim
+	Forget           time.Duration // -forget: how long a finished task's key is remembered; zero means for good
 }
 
 func (p Policy) leaseSeconds() int { return int(p.Lease / time.Second) }
@@ -77,6 +78,7 @@ func Acquire(current *Claim, age time.Duration, req Request, owner string, p Pol
 		req.handOver(current, &next)
 		next.noteReplay(req.Replayed, a.now)
 		req.label(&next)
+		next.noteRetention(p)
 		s.Claim = next
 	}
 	return next, s, write
@@ -97,7 +99,7 @@ func (a *acquisition) decide(old Claim) (Claim, State, bool) {
 	case old.regainsDeadLetter(req.Run):
 		return a.fail(old, *old.Failure)
 	case old.Status == StatusFailed && req.Run <= old.Run:
-		return old, State{Kind: Failed, Claim: old}, false
+		return a.failedAgain(old)
 	case old.leased(a.age, p):
 		// A negative age means that the clock of Cosmos DB was set back. It does not
 		// make the lease longer.
@@ -106,7 +108,7 @@ func (a *acquisition) decide(old Claim) (Claim, State, bool) {
 		next := cancelled(old, a.owner, p)
 		return next, State{Kind: Cancelled, Claim: next}, true
 	case req.Resubmitted && old.Replay(a.now) == ReplayNeedsAssertion:
-		return old, State{Kind: Failed, Claim: old}, false
+		return a.failedAgain(old)
 	case old.Status == StatusFailed:
 		return a.replay(old)
 	case old.Released && a.now.Before(old.NotBefore):
@@ -138,6 +140,7 @@ func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 		Fingerprint: a.req.Fingerprint, Digits: a.req.Digits, Origin: a.req.Origin, TTL: a.policy.ttl(), Version: 1,
 	}
 	a.req.label(&c)
+	c.noteRetention(a.policy)
 	if early != nil {
 		c.Signals = early.Signals
 	}
@@ -281,6 +284,9 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
+	if old.held() && old.Origin != nil { // its holder may have stored a value that the claim does not refer to
+		next.LongAttachments = true
+	}
 	next.Owner, next.Fence = owner, old.Fence+1
 	next.Supersede()
 	next.Released, next.NotBefore, next.Waiting = false, time.Time{}, nil

@@ -57,6 +57,9 @@ func (a *acquirer) round(ctx context.Context, read bool) (State, error) {
 	case a.acquired(current): // our own write, whose response was lost
 		a.etag = current.ETag
 		return State{Kind: Acquired, Claim: current.Claim}, nil
+	case current.Forgotten(a.manager.Forget):
+		a.last = a.manager.removeForgotten(ctx, a.record, current)
+		return a.repeat("delete the forgotten")
 	case current != nil && current.Claim.MovingTo != "": // a placeholder, whose signals must reach another claim first (C30)
 		a.last = cmp.Or(a.manager.finishMove(ctx, current), message.ErrConflict)
 		return a.repeat("move the signals of")

@@ -46,14 +46,23 @@ func (c *Claim) Finished() bool { return c.Status == StatusCompleted || c.Status
 
 func (c *Claim) retention() time.Duration { return time.Duration(c.TTL) * time.Second }
 
+// valueRetention returns the life of a new value. On an existing queue the claim may last, so Manager.Upkeep deletes it.
+func (c *Claim) valueRetention() time.Duration {
+	if c.Origin != nil {
+		return MaxTTL * time.Second
+	}
+	return c.retention()
+}
+
 // StoreValue stores a step's result as an attachment, and returns the reference for the journal. Like a write of the
 // claim, it tries for at most the length of a lease.
 func (l *Lease) StoreValue(ctx context.Context, value []byte) (v message.LargeValue, err error) {
 	ctx, cancel := context.WithTimeout(ctx, l.manager.Lease)
 	defer cancel()
 	c, v := l.Claim(), message.LargeValueOf(value)
+	l.attached.Store(c.Origin != nil)
 	for round := 1; ; round++ {
-		v.Until, err = l.manager.Store.Record(c.ID).StoreValue(ctx, v.Digest, value, c.retention())
+		v.Until, err = l.manager.Store.Record(c.ID).StoreValue(ctx, v.Digest, value, c.valueRetention())
 		if err == nil || errors.Is(err, message.ErrRefused) || pause(ctx, round) != nil {
 			return v, err
 		}
@@ -76,11 +85,15 @@ func extendValues(ctx context.Context, record Record, next *Claim) error {
 	if next.retention() > longRetention && (len(values) > 0 || next.Workflow != nil && next.Workflow.Message.ID != "") {
 		next.LongAttachments = true
 	}
+	needed := next.retention() - ValueSlack
+	if next.Origin != nil && len(values) > 0 {
+		next.LongAttachments, needed = true, next.valueRetention()/2
+	}
 	for _, v := range values {
-		if next.Finished() || v.Until.Sub(record.Now()) >= next.retention()-ValueSlack {
+		if next.Finished() || v.Until.Sub(record.Now()) >= needed {
 			continue
 		}
-		switch until, err := record.ExtendValue(ctx, v.Digest, next.retention()); {
+		switch until, err := record.ExtendValue(ctx, v.Digest, next.valueRetention()); {
 		case errors.Is(err, message.ErrNotFound): // the task stops when it reads the value
 		case errors.Is(err, message.ErrRefused):
 			return err
@@ -95,9 +108,9 @@ func extendValues(ctx context.Context, record Record, next *Claim) error {
 }
 
 // Retire shortens the life of a finished task's attachments, if a long wait has extended it. They stay for
-// RepeatWindow, because the sender of a repeated signal may need the message. If Retire fails, they expire with the claim.
+// RepeatWindow, because the sender of a repeated signal may need the message. If Retire fails, they go with the task's data.
 func (m *Manager) Retire(ctx context.Context, c *Claim) error {
-	if !c.Finished() || !c.LongAttachments {
+	if !c.Finished() || !c.LongAttachments || c.retention() <= longRetention {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)

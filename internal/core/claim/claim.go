@@ -61,7 +61,7 @@ type Claim struct {
 	// LeaseSeconds is how long the holder's lease lasts after each of its writes.
 	LeaseSeconds int `json:"leaseSeconds"`
 	// HolderWrite records when the lease holder last wrote, if a signal or cancel request was written since. The
-	// lease counts from that time, so other writers do not extend it (C23).
+	// lease counts from that time, so other writers do not extend it (C23). Manager.Upkeep keeps a claim's age likewise.
 	HolderWrite HolderWrite `json:"holderWrite,omitzero"`
 	// Starts counts this run's interrupted attempts, plus the current attempt: acquiring the claim adds 1, and
 	// releasing it subtracts 1. A workflow resets it to 1 with each journal entry and each round. MaxStarts limits it,
@@ -86,7 +86,7 @@ type Claim struct {
 	// NotBefore is when the next attempt at a released claim is due. Zero means at once.
 	NotBefore time.Time `json:"notBefore,omitzero"`
 	// Waiting records why a released claim waits. On an existing queue, it also records that an operator has
-	// discarded or replayed the task's message. It may be outdated, so read it through WaitingFor.
+	// discarded or replayed the task's message, or that the claim is a marker. It may be outdated, so read it through WaitingFor.
 	Waiting *Waiting `json:"waiting,omitzero"`
 	// Deadline is when the task stops waiting for its downstream, if a worker has extended the message's deadline.
 	// The later of the two applies, so read it through Deadlines.
@@ -94,8 +94,8 @@ type Claim struct {
 	// NotAfter is the time after which no worker runs the task. It is set only once a workflow has extended the
 	// notAfter of its message, as a wait does, so read it through LastsUntil.
 	NotAfter time.Time `json:"notAfter,omitzero"`
-	// LongAttachments is set once a stored message or a large result is retained for a long wait. The end of the task
-	// then shortens their life: see Manager.Retire.
+	// LongAttachments is set once a stored message or a large result may be retained for a long time: for a long wait,
+	// or, on an existing queue, for as long as the claim. See Manager.Retire and Manager.Upkeep.
 	LongAttachments bool `json:"longAttachments,omitzero"`
 
 	// Existing queues.
@@ -175,8 +175,13 @@ type Claim struct {
 
 	// The item in Cosmos DB.
 
-	// TTL is the item's time to live, in seconds from its last write. After that, a duplicate is not recognised.
+	// TTL is the time to live, in seconds from the last write. If the claim must last, its item has MaxTTL instead: see
+	// Document.SetLifetime.
 	TTL int `json:"ttl"`
+	// Keep is the -keep of the last worker of an existing queue, in seconds.
+	Keep int `json:"keep,omitzero"`
+	// Forget is the -forget of that worker, in seconds, or 0 if the key is remembered for good.
+	Forget int `json:"forget,omitzero"`
 	// Version is the document's schema version. It is 1 in every release, and is not the database's format version.
 	Version int `json:"v"`
 	// Unknown has the fields that this release does not know. Every write but an erase preserves them.
@@ -224,6 +229,7 @@ type Waiting struct {
 	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
 	AgeSeconds  int    `json:"ageSeconds,omitzero"`  // set after a replay: how long the task had been FAILED when this was written
 	Body        string `json:"bodyDigest,omitzero"`  // for WaitRepair: a hash of the body that an operator sent last
+	Resent      bool   `json:"resent,omitzero"`      // for WaitDiscarded: a message of the failed task has been dead-lettered since
 }
 
 // The values of Waiting.Reason.

@@ -143,4 +143,13 @@
 //	     the effect none or compensated, or after only TrySteps. As an exception to C35, the erased claim retains
 //	     its labels until its children and messages are gone, so a repeat finds it. Any other erase removes them
 //	     at once.
+//	C45  On an existing queue, a claim that proves an effect, a mark or the cancel of a known task does not expire. After
+//	     -keep, one conditional write replaces a completed or cancelled one with a marker, which has none of the task's
+//	     data. A message that meets a marker makes no call. Attachments and children go just before that write.
+//	C46  A failed claim is never a marker. One that may have had an effect stays whole, as does an unfinished one. It is
+//	     cancelled after -keep only if no replay is queued, and it is compensated, or was discarded and no message of it
+//	     has been dead-lettered since.
+//	C47  After -forget, a completed or cancelled claim counts as absent. Its children and attachments are deleted
+//	     before it is, so a new task with its key never finds them.
+//	C48  A worker extends its consumer's claims that would expire although they must last. That keeps their age.
 package claim

@@ -20,6 +20,8 @@ type Document struct {
 	// Exact stores results as strings of JSON, because Cosmos DB rewrites JSON numbers. Its keys are step names,
 	// and "" for the task's result. See ForStorage.
 	Exact map[string]string `json:"exact,omitzero"`
+	// DataTTL is Claim.TTL, if SetLifetime has replaced that and it differs from Keep.
+	DataTTL int `json:"dataTtl,omitzero"`
 	// TypeFrom is Origin.TypeFrom: the claim was created under -type-from. Release 0.4.0 and earlier do not set it.
 	TypeFrom bool `json:"typeFrom,omitzero"`
 }

@@ -69,7 +69,7 @@ func Erase(c Claim, age time.Duration, e Erasure) (next Claim, write bool, err e
 	next = Claim{
 		ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Status: c.Status, Run: c.Run,
 		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, LeaseSeconds: c.LeaseSeconds, CallSeconds: c.CallSeconds,
-		TTL: c.TTL, Version: c.Version, Erasure: &e, Exclusion: c.erasedExclusion(age),
+		TTL: c.TTL, Keep: c.Keep, Forget: c.Forget, Version: c.Version, Erasure: &e, Exclusion: c.erasedExclusion(age),
 		Children: Children{Total: c.Children.Total, Open: c.Children.Open, Succession: c.Children.Succession}, // so that a repeat stops and erases them
 	}
 	if p := c.Parent; p != nil {

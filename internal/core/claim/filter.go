@@ -45,7 +45,7 @@ func (f Filter) Check() error {
 // Matches reports whether the filter selects s.
 func (f Filter) Matches(s *Stored) bool {
 	c := &s.Claim
-	return c.Origin != nil && c.Origin.Consumer == f.Consumer && c.HasLabels(f.Labels) &&
+	return c.Origin != nil && c.Origin.Consumer == f.Consumer && !c.Expired() && !s.Forgotten(0) && c.HasLabels(f.Labels) &&
 		(len(f.Statuses) == 0 || slices.Contains(f.Statuses, c.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, c.TaskType)) &&
 		s.UpdatedAt.Unix() >= f.Since.Unix() && (f.Until.IsZero() || s.UpdatedAt.Before(f.Until)) &&
 		(f.After.UpdatedAt.IsZero() || s.Position().Compare(f.After) > 0)

@@ -34,10 +34,11 @@ type Lease struct {
 	ctx  context.Context // cancelled with ErrLost when the lease is lost
 	lose context.CancelCauseFunc
 
-	writer  chan struct{} // serialises writes like a mutex; Close acquires it and never releases it
-	closing chan struct{} // closed by Close
-	closer  atomic.Bool   // set by the first call of Close
-	closed  chan struct{} // closed when the first call of Close returns
+	writer   chan struct{} // serialises writes like a mutex; Close acquires it and never releases it
+	closing  chan struct{} // closed by Close
+	closer   atomic.Bool   // set by the first call of Close
+	attached atomic.Bool   // StoreValue has been called on an existing queue; saved with every write
+	closed   chan struct{} // closed when the first call of Close returns
 
 	mu        sync.Mutex
 	claim     Claim       // as last written or read; changed only while the lock l.writer is held
@@ -237,6 +238,7 @@ func (l *Lease) annotated() Claim {
 	}
 	c.Warning = cmp.Or(l.warning, c.Warning, l.progress.Warning)
 	c.Progress = cmp.Or(l.progress.Value, c.Progress)
+	c.LongAttachments = c.LongAttachments || l.attached.Load()
 	return c
 }
 

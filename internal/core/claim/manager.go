@@ -61,7 +61,7 @@ func (m *Manager) peek(ctx context.Context, req Request, wait time.Duration) (St
 	if err != nil {
 		return State{}, fmt.Errorf("read claim %s: %w", req.ID, err)
 	}
-	if s != nil {
+	if s = m.remembered(s); s != nil {
 		if _, state, write := Acquire(&s.Claim, s.Age, req, "", m.Policy); !write {
 			return state, nil
 		}
@@ -119,7 +119,7 @@ func (m *Manager) ReadStored(ctx context.Context, id string) (*Stored, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read claim %s: %w", id, err)
 	}
-	return s, nil
+	return m.remembered(s), nil
 }
 
 // update reads a claim, calls decide, and writes the result, for the orchestrator or an operator. After a lost
@@ -143,6 +143,9 @@ func (m *Manager) updateRecord(ctx context.Context, record Record, decide decisi
 		current, err := m.read(ctx, record)
 		if err == nil && current == nil && errors.Is(last, message.ErrExists) {
 			err = message.ErrTransient // the create reported that the claim exists, so this read is stale
+		}
+		if err == nil && current.Forgotten(m.Forget) {
+			err = m.removeForgotten(ctx, record, current)
 		}
 		if errors.Is(err, message.ErrRefused) {
 			return Claim{}, err
@@ -172,12 +175,13 @@ func (m *Manager) updateRecord(ctx context.Context, record Record, decide decisi
 	return Claim{}, fmt.Errorf("gave up after %d attempts: %w", maxRounds, last)
 }
 
-// read returns the stored claim, or nil if none exists.
+// read returns the stored claim, even if it is forgotten, or nil if none exists.
 func (m *Manager) read(ctx context.Context, record Record) (*Stored, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()
 	s, err := record.Read(ctx)
 	switch {
+	case errors.Is(err, ErrForgotten):
 	case errors.Is(err, message.ErrNotFound):
 		return nil, nil
 	case err != nil:

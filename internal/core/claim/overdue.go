@@ -94,7 +94,7 @@ func (c *Claim) Discarded() bool {
 //
 // Setting Waiting is safe on a FAILED claim too, because no version of oneeffect treats such a claim as waiting.
 func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Claim, write bool) {
-	if current == nil || current.Status != StatusInProgress && current.Status != StatusFailed || current.Fence > fence || current.leased(age, p) || current.Discarded() {
+	if current == nil || current.Status != StatusInProgress && current.Status != StatusFailed || current.Fence > fence || current.leased(age, p) || current.Discarded() && !current.Waiting.Resent {
 		return Claim{}, false
 	}
 	next = *current

@@ -22,7 +22,7 @@ func (m *Manager) StoredOnPrimary(ctx context.Context, id string) (*Stored, erro
 	if err != nil {
 		return nil, fmt.Errorf("read claim %s: %w", id, err)
 	}
-	return stored, nil
+	return m.remembered(stored), nil
 }
 
 // updatePrimary is like update, but decides from a claim that is no older than the primary replica's. Use it if a

@@ -78,7 +78,7 @@ func UnqueueRun(current *Claim, age time.Duration, fence int64) (next Claim, wri
 func keepingAge(current *Claim, age time.Duration) Claim {
 	next := withWaiting(current, age, waitOperator)
 	if w := current.Waiting; w != nil && w.Fence == current.Fence {
-		next.Waiting.Reason, next.Waiting.Description, next.Waiting.Body = w.Reason, w.Description, w.Body
+		next.Waiting.Reason, next.Waiting.Description, next.Waiting.Body, next.Waiting.Resent = w.Reason, w.Description, w.Body, w.Resent
 	}
 	return next
 }

@@ -47,9 +47,9 @@ func Stop(current Claim, age time.Duration, c Cancellation, owner string, p Poli
 	next = cancelled(next, owner, p)
 	next.TTL = max(next.TTL, current.TTL) // the TTL restarts with this write, so the claim outlasts every timer
 	next.MovingTo = ""                    // finishing a move would delete the claim with its last signal
-	// No worker has set the retention of a queued claim. Its cancel lasts as long as an early one, whatever -keep is.
+	// No worker has given its -keep to a queued claim or a mark. An early cancel expires.
 	if current.Fence == 0 {
-		next.TTL = max(next.TTL, seconds(EarlyRetention))
+		next.TTL, next.Keep = max(next.TTL, seconds(EarlyRetention)), cmp.Or(next.Keep, seconds(DefaultKeep))
 	}
 	return next, true
 }

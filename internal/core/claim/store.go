@@ -20,6 +20,8 @@ type Stored struct {
 
 	// UpdatedAt is the item's _ts, by which lists select and sort. Unlike WrittenAt, a signal or cancel request changes it.
 	UpdatedAt time.Time
+	// Lasting is set if the item was stored so that it lasts. Release 0.8.0 lets every claim expire.
+	Lasting bool
 }
 
 // NewStored returns c with its age. written is the document's _ts, and now is the response's Date.
@@ -44,7 +46,7 @@ type HolderWrite struct {
 // KeepLease is for a writer other than the claim's holder. It adds the time of the holder's last write to the
 // new version of the claim, so that storing that version does not extend the lease (C23). s may be nil.
 func (s *Stored) KeepLease(next Claim) Claim {
-	if s != nil && next.held() {
+	if next.HolderWrite = (HolderWrite{}); s != nil && next.held() {
 		next.HolderWrite = HolderWrite{Nonce: next.Nonce, At: s.WrittenAt}
 	}
 	return next
@@ -69,6 +71,7 @@ type Store interface {
 // Record reads and writes one claim. It is used by one goroutine at a time.
 type Record interface {
 	Attachments
+	// Read returns message.ErrNotFound if the claim does not exist, or ErrForgotten.
 	Read(ctx context.Context) (Stored, error)
 	// Exists queries the primary replica, which never lags.
 	Exists(ctx context.Context) (bool, error)
@@ -76,7 +79,6 @@ type Record interface {
 	Create(ctx context.Context, c Claim) (ETag, error)
 	// Replace overwrites the claim if it still has the given ETag, and otherwise returns message.ErrConflict.
 	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
-	// Delete removes the version with the given ETag, or returns message.ErrConflict. It is used only for a claim
-	// that holds nothing but signals.
+	// Delete removes the version with the given ETag, or returns message.ErrConflict.
 	Delete(ctx context.Context, unchanged ETag) error
 }

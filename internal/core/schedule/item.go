@@ -13,7 +13,7 @@ import (
 const (
 	// MaxLate is how long after its time a task may start. No claim expires sooner, so a repeated start finds its task.
 	MaxLate = message.TaskLifetime
-	// MaxAhead is how long before its time a task may be started by hand. No claim expires sooner, so the schedule finds it.
+	// MaxAhead is how long before its time a task may be started by hand, if keys are forgotten. None is forgotten sooner.
 	MaxAhead = message.TaskLifetime
 	// MaxSkips limits Item.Skips and Item.Renamed.
 	MaxSkips = 10

@@ -66,10 +66,10 @@ func (e Entry) StoredSetup() StoredSetup {
 // StoredWorker returns the value for Record.Workers.
 func (e Entry) StoredWorker() StoredWorker { return StoredWorker{e.Worker, e.SetupID()} }
 
-// identity encodes the settings that distinguish one Setup from another. It omits KeyWindows and Exclusive, so that a worker
-// keeps the Setup that it had in a release which did not register them.
+// identity encodes the settings that distinguish one Setup from another. It omits KeyWindows, Exclusive and Remembers, so that
+// a worker keeps the Setup that it had in a release which did not register them.
 func (s Setup) identity() []byte {
-	s.KeyWindows, s.Exclusive = nil, nil
+	s.KeyWindows, s.Exclusive, s.Remembers = nil, nil, false
 	return s.encoded()
 }
 

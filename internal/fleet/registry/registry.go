@@ -71,6 +71,8 @@ type Setup struct {
 	KeyWindows map[string]float64 `json:"keyWindowSeconds,omitempty"`
 	// Exclusive has the types whose handlers have an exclusive key, sorted. A registration of release 0.7.0 lacks it.
 	Exclusive []string `json:"exclusive,omitempty"`
+	// Remembers is set if the worker remembers keys for good. It does not with -forget, or in release 0.8.0.
+	Remembers bool `json:"remembers,omitzero"`
 	// Schedules has the schedules that the worker runs, by type.
 	Schedules map[string]message.Schedule `json:"schedules,omitempty"`
 }

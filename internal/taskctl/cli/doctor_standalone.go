@@ -149,6 +149,7 @@ func (d *deployment) addStandaloneDatabase(ctx context.Context, db *cosmos.Datab
 	d.addContainers(claims, o, "has the required partition key and TTL", "check --cosmos-database, or see taskctl setup --claims-only")
 	if len(o.Differences) == 0 {
 		d.addFormat(ctx, db)
+		d.addOverdueData(ctx, db)
 	}
 	violations, _ := constraints.Check(constraints.Settings{Store: constraints.Store{
 		MultipleWrites: constraints.Is("enableMultipleWriteLocations", o.ManyWriters),

@@ -150,7 +150,7 @@ func (o *Source) asOccurrence(ctx context.Context, setup registry.Setup, r Start
 		return r, rejectStart("the payload of that scheduled time is %s: pass that, or none", schedule.Payload(due))
 	}
 	if scheduled {
-		err = o.checkAhead(ctx, due)
+		err = o.checkAhead(ctx, setup, due)
 	}
 	return r, err
 }
@@ -187,12 +187,16 @@ func (o *Source) checkAgain(ctx context.Context, setup registry.Setup, r StartRe
 		`start only the missing work, or repeat all of it with --again (Start.Again in Go, "again" in the console and its API)`, key, state)
 }
 
-// checkAhead rejects the start of a scheduled time whose claim could expire before the schedule reaches that time.
-func (o *Source) checkAhead(ctx context.Context, due time.Time) error {
+// checkAhead rejects the start of a scheduled time whose key could be forgotten before the schedule reaches that time.
+func (o *Source) checkAhead(ctx context.Context, setup registry.Setup, due time.Time) error {
+	forgets := func(r registry.Registration) bool { return !r.Remembers }
+	if workers := o.Fleet.Current(o.From.Entity()); !slices.ContainsFunc(workers, forgets) && (len(workers) > 0 || setup.Remembers) {
+		return nil
+	}
 	circumstances, err := o.Records.Circumstances(ctx) // for the clock that the schedule follows
 	earliest := due.Add(-schedule.MaxAhead)
 	if err == nil && circumstances.Now.Before(earliest) {
-		return rejectStart("that scheduled time is over 21 days ahead, so its claim could expire first and the time would run twice: leave it to the schedule, or start it from %s on", earliest.Format(time.RFC3339))
+		return rejectStart("that scheduled time is over 21 days ahead, and a worker has -forget or is of release 0.8.0, so the time could run twice: leave it to the schedule, or start it from %s on", earliest.Format(time.RFC3339))
 	}
 	return err
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"oneeffect/internal/core/claim"
 )
 
 // Lock durations.
@@ -52,7 +54,7 @@ func (t Timing) Derive(handlers []Handler) Timing {
 	t.SettleTimeout = cmp.Or(t.SettleTimeout, share(t.Lock, 6, 10*time.Second))
 	t.PublishTimeout = cmp.Or(t.PublishTimeout, share(t.Lock, 3, 30*time.Second))
 	t.BusyWait = cmp.Or(t.BusyWait, share(3*t.Lock, 5, 20*time.Second))
-	t.Keep = cmp.Or(t.Keep, 30*day)
+	t.Keep = cmp.Or(t.Keep, claim.DefaultKeep)
 
 	margin, grace := 15*time.Minute, minGrace
 	for _, h := range handlers {

@@ -84,7 +84,7 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	flags.DurationVar(&c.PublishTimeout, "publish-timeout", c.PublishTimeout, "timeout for publishing one completion event, including retries (default: a third of the lock duration, at most 30s)")
 	flags.DurationVar(&c.SettleTimeout, "settle-timeout", c.SettleTimeout, "timeout for settling one message (default: a sixth of the lock duration, at most 10s)")
 	flags.DurationVar(&c.KeyMargin, "key-margin", c.KeyMargin, "time before an idempotency key expires at which retries stop; in a workflow, at most a quarter of the window (default: 15m, or less if a key window is short)")
-	flags.DurationVar(&c.Keep, "keep", c.Keep, "retention of a claim after its last write (default 720h0m0s)")
+	flags.DurationVar(&c.Keep, "keep", c.Keep, "time for which a finished task's data stays; on an existing queue, its key is remembered until -forget (default 720h0m0s)")
 	flags.DurationVar(&c.Grace, "grace", c.Grace, "maximum time from SIGTERM to exit (default: 90s, or up to 115s if a handler needs it)")
 }
 
@@ -106,9 +106,9 @@ func (c *Config) Clean() error {
 	return c.Settings.Clean(flags)
 }
 
-// check validates the worker's own settings, apart from durations.
+// check validates the worker's own settings, apart from timeouts.
 func (c *Config) check() error {
-	errs := []error{c.validateDestinations()}
+	errs := []error{c.validateDestinations(), c.checkRetention()}
 	if c.Slots < 1 {
 		errs = append(errs, fmt.Errorf("-slots %d: must be at least 1", c.Slots))
 	}

@@ -24,6 +24,8 @@ type SQLOutbox struct {
 	// Run sends the rows until ctx is cancelled. keep is the retention of claims, and report receives the age of the
 	// oldest row.
 	Run func(ctx context.Context, log *slog.Logger, keep time.Duration, report func(time.Duration))
+	// Receipts is how long the receipt of a step lasts.
+	Receipts time.Duration
 	// Backlog lets package oneeffecttest wait for the rows.
 	Backlog func(context.Context) (SQLBacklog, error)
 }

@@ -41,7 +41,7 @@ func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool)
 	setup.Format, setup.Consumer = cmp.Or(c.Format, decoder.FormatJSON), cmp.Or(c.Consumer, c.source().Consumer())
 	setup.Namespace, setup.FinishOnly = registry.NamespaceOf(c.BrokerHost()), c.FinishOnly
 	setup.Key, setup.KeyFunc, setup.Type, setup.TypeFrom = c.Key, c.KeyFunc != nil, c.Type, c.TypeFrom
-	setup.Schedules = c.schedules(handlers)
+	setup.Schedules, setup.Remembers = c.schedules(handlers), c.Forget == 0
 	for _, p := range c.Projections {
 		setup.Projections = append(setup.Projections, registry.Projection{Type: p.Type, Container: p.Container})
 	}

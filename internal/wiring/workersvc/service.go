@@ -185,7 +185,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 			Renewal: t.Renewal,
 			Policy: claim.Policy{
 				Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
-				MaxStarts: max(s.cfg.MaxAttempts, minAttempts), Retention: t.Keep,
+				MaxStarts: max(s.cfg.MaxAttempts, minAttempts), Retention: t.Keep, Forget: s.cfg.Forget,
 			},
 			Fenced: func(ctx context.Context, id string) {
 				s.counters.Fenced(ctx)

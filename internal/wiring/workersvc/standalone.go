@@ -30,7 +30,8 @@ type Standalone struct {
 	decoder.Options
 	Topic, Subscription string
 	RetryQueue          string
-	FinishOnly          bool // receive only from RetryQueue
+	FinishOnly          bool          // receive only from RetryQueue
+	Forget              time.Duration // how long a finished task's key is remembered; zero: for good
 }
 
 func (c *Standalone) register(flags *flag.FlagSet) {
@@ -47,6 +48,7 @@ func (c *Standalone) register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
 	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
 	flags.StringVar(&c.RetryQueue, "retry-queue", c.RetryQueue, "standalone mode: this consumer's own queue for scheduled retries, timers and children; it also gets replays and signals' wake-ups if the source is a subscription or a worker has -finish-only (default: the source queue; a subscription retries in place)")
+	flags.DurationVar(&c.Forget, "forget", c.Forget, "standalone mode: time after a task has completed or was cancelled at which its key is forgotten, so that a message with that key runs again; at least -keep (default: never)")
 	flags.BoolVar(&c.FinishOnly, "finish-only", c.FinishOnly, "standalone mode: receive only from -retry-queue, so that the tasks already received finish and new messages stay on the source, as before a rollback; the source must not require sessions")
 }
 
@@ -171,6 +173,7 @@ func (s *Service) receive(ctx context.Context) error {
 		return err
 	}
 	defer stopWatching()
+	defer s.sweep(ctx)()
 	defer s.runSchedules(ctx)()
 	if s.receiver.RetryQueue == "" {
 		return s.receiver.RunWith(ctx, s.handlerFor)
