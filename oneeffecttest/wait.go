@@ -15,6 +15,7 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/message"
 	"oneeffect/internal/wiring/workersvc"
 )
 
@@ -36,11 +37,28 @@ const (
 // Advance lets the system run for d. In virtual time, that takes no real time while every task sleeps or waits for
 // a signal or its exclusive key. time.Sleep is slower, because the services keep polling during it.
 //
+// Years cost as little real time as days. If d exceeds [oneeffect.Config.Keep], the worker removes the data of the
+// finished tasks, as in production. [System.Results] still has it.
+//
 // With [Options.Schedules], Advance stops at each scheduled time to start its task, and [Options.Timeout] then begins
 // anew. It may run up to a minute longer than d, to start a task that is due by the end.
 func (s *System) Advance(d time.Duration) {
 	s.t.Helper()
-	s.alarm = s.hub.Now().Add(d)
+	end := s.hub.Now().Add(d)
+	if d >= message.TaskLifetime { // no Keep is shorter
+		s.advanceTo(end.Add(-sweepTime), d)
+		s.pass(end.Sub(s.hub.Now()))
+	}
+	s.advanceTo(end, d)
+}
+
+// sweepTime is the end of a long Advance that is not skipped, so that the worker applies Keep.
+const sweepTime = time.Minute
+
+// advanceTo is a part of Advance(d).
+func (s *System) advanceTo(end time.Time, d time.Duration) {
+	s.t.Helper()
+	s.alarm = end
 	defer func() { s.alarm = time.Time{} }()
 	if !s.await(func() bool { return !s.hub.Now().Before(s.alarm) && s.beforeSchedules(s.alarm.Add(1)).After(s.alarm) }) {
 		s.giveUp(fmt.Sprintf("Options.Timeout also limits Advance(%v) while a task runs or retries, and one still does", d))

@@ -1,6 +1,7 @@
 package cosmos
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -152,9 +153,12 @@ func (f Finder) claimsPage(ctx context.Context, o *operation, query string, opti
 		}
 		claims = make([]claim.Stored, len(page.Items))
 		for i, item := range page.Items {
-			if claims[i], err = storedClaim(azcosmos.ItemResponse{Value: item, Response: page.Response}); err != nil {
+			var version itemLife // a page has no ETag of its own
+			claims[i], err = storedClaim(azcosmos.ItemResponse{Value: item, Response: page.Response})
+			if err = cmp.Or(err, unmarshal(item, &version)); err != nil {
 				return err
 			}
+			claims[i].ETag = claim.ETag(version.ETag)
 		}
 		options.ContinuationToken = page.ContinuationToken
 		return nil

@@ -226,11 +226,12 @@ func TestOverdue_ResendThatCannotContinueTheTask(t *testing.T) {
 func TestOverdue_OneWorkerOfASourceSearches(t *testing.T) {
 	withShop(t, plainQueue, func(s *shop) {
 		s.purge()
-		from := s.Hub.Last()
 		for range 3 {
 			s.start()
 		}
-		time.Sleep(2 * untilCounted)
+		time.Sleep(time.Minute) // a starting worker also queries for the claims to which -keep applies
+		from := s.Hub.Last()
+		time.Sleep(2*untilCounted - time.Minute)
 		queries := 0
 		for _, e := range s.Hub.Events(from) {
 			if e.Kind == "request" && e.Operation == "query" {
