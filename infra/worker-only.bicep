@@ -63,6 +63,9 @@ param handlerType string = ''
 @description('Where the message type comes from: none to deduplicate by key alone (needs handlerType), or a jq expression. Empty uses the Subject, or the type of the format. Stop the workers before you change it.')
 param typeFrom string = ''
 
+@description('Time after which the key of a completed or cancelled task is forgotten, such as 2160h. A later message with that key runs again. Empty remembers keys for good.')
+param forget string = ''
+
 @description('Contents of handlers.yaml. Empty uses the handlers in the image.')
 param handlers string = ''
 
@@ -213,6 +216,7 @@ var settings = {
   ONEEFFECT_WORKER_KEY: keyExpression
   ONEEFFECT_WORKER_TYPE: handlerType
   ONEEFFECT_WORKER_TYPE_FROM: typeFrom
+  ONEEFFECT_WORKER_FORGET: forget
   ONEEFFECT_WORKER_SEND_TO: access.outputs.destinations
 }
 
@@ -253,6 +257,7 @@ module app 'modules/standalone-app.bicep' = if (empty(aksIssuer)) {
 
 var isSubscription = contains(source, '/')
 var optionalValues = union(
+  empty(forget) ? {} : { forget: forget },
   empty(eventsTopic) ? {} : { eventsTopic: replace(eventsTopic, '~', '/') },
   empty(secondSource) ? {} : { secondSource: secondSource, secondRetryQueue: replace(secondRetryQueue, '~', '/') },
   httpPort == 0 ? {} : { httpPort: httpPort },

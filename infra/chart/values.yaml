@@ -26,6 +26,9 @@ format: ""
 key: ""
 type: ""
 typeFrom: ""
+# On an existing queue: when the key of a completed or cancelled task is forgotten, such as 2160h.
+# A later message with that key runs again. Default: never.
+forget: ""
 # The topic for completion events. The chart assigns no role.
 eventsTopic: ""
 # For a second worker in a Go program: QUEUE or TOPIC/SUBSCRIPTION, with ~ for a / within a name.

@@ -26,7 +26,7 @@ var chartExamples = []string{
 		"keyVault.name=kv,keyVault.tenantId=00000000-0000-0000-0000-000000000003,keyVault.secrets.MAIL_KEY=mail",
 	"topic=shop,subscription=shipping,format=cloudevents,scaling.minReplicas=0,stop=workers," +
 		"sendTo={invoices},args={-slots,4},podLabels.team=shop,podAnnotations.scrape=true",
-	"queue=orders,format=json,eventsTopic=done,httpPort=8080,secondSource=shop~eu/billing,secondRetryQueue=later,console.enabled=true," +
+	"queue=orders,format=json,forget=2160h,eventsTopic=done,httpPort=8080,secondSource=shop~eu/billing,secondRetryQueue=later,console.enabled=true," +
 		"console.image=oneeffect/taskctl,console.clientId=00000000-0000-0000-0000-000000000004,console.oidcIssuer=https://issuer.example," +
 		"console.oidcAudience=app,console.oidcClient=app,console.oidcScope=app/.default,console.pageUrl=https://console.example," +
 		"console.oidcClientSecret.name=sign-in,console.oidcClientSecret.key=secret",

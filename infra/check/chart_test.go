@@ -18,6 +18,8 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		"topic=shop,subscription=shipping":  "queue",
 		"queue=,topic=shop":                 "subscription",
 		"format=task,retryQueue=retry":      "retryQueue",
+		"format=task,forget=2160h":          "forget",
+		"forget=90d":                        "forget",
 		"retryQueue=Orders":                 "retryQueue is the source",
 		"handlers=[]":                       "key",
 		"handlers=[],key=.a,typeFrom=none":  "type",
@@ -88,7 +90,7 @@ args: [-slots, 4, "a: b"]`
 	expect(t, strings.Join(strings.Fields(string(rendered)), " "), `args: - "-slots" - "4" - "a: b" env:`)
 
 	// The chart must also render without these settings, which may be missing after helm upgrade --reuse-values.
-	rendered, err = r.renderChart(t.Context(), chartBase, "--set", "queue=orders,format=json,podLabels=null,podAnnotations=null,args=null,sendTo=null,console=null,httpPort=null,eventsTopic=null,secondSource=null,secondRetryQueue=null")
+	rendered, err = r.renderChart(t.Context(), chartBase, "--set", "queue=orders,format=json,podLabels=null,podAnnotations=null,args=null,sendTo=null,console=null,httpPort=null,forget=null,eventsTopic=null,secondSource=null,secondRetryQueue=null")
 	must(t, err)
 	expect(t, string(rendered), "!args:", "!SEND_TO")
 }

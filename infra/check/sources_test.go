@@ -80,6 +80,15 @@ func TestEventsTopic_SetsTheFlagAndTheRole(t *testing.T) {
 	}
 }
 
+func TestForget_SetsTheFlagOnlyIfItIsGiven(t *testing.T) {
+	for want, parameters := range map[string]arm.Object{`"ONEEFFECT_WORKER_FORGET":"2160h"`: {"forget": "2160h"}, "!FORGET": {}} {
+		only, _ := workerOnly(t, parameters)
+		for _, d := range []deployment{containerApps(t, only), onChart(t, parameters)} {
+			expect(t, encode(t, d.containers["worker"].variables), want)
+		}
+	}
+}
+
 func TestProject_ServesHTTP(t *testing.T) {
 	_, plain := initProject(t)
 	onPort := func(port string) agree.Tree {

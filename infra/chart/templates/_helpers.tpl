@@ -68,6 +68,9 @@ ONEEFFECT_WORKER_SEND_TO: {{ join "," .Values.sendTo | toJson }}
 ONEEFFECT_WORKER_GRACE: "{{ with int .Values.graceSeconds }}{{ . }}s{{ end }}"
 ONEEFFECT_WORKER_HANDLERS: "{{ if .Values.handlers }}/etc/oneeffect/handlers.yaml{{ end }}"
 {{- /* Without their settings, the next names are free for use in variables. */}}
+{{- with .Values.forget }}
+ONEEFFECT_WORKER_FORGET: {{ toJson . }}
+{{- end }}
 {{- with .Values.eventsTopic }}
 ONEEFFECT_WORKER_EVENTS_TOPIC: {{ toJson . }}
 {{- end }}
