@@ -57,7 +57,8 @@ var (
 // still be applied, and a warning in the log shows until when.
 //
 // Cancel also succeeds if the task's message has not arrived. That blocks the key for 387 days and cannot be undone, so
-// check the key first: a later order with that number is dropped.
+// check the key first: a later order with that number is dropped. Before you finish such an order by hand, run
+// "taskctl mark-done 1042 --queue orders --message-type order.place --reason TEXT" instead, which blocks the key for good.
 //
 // Cancel also stops the children for which the task waits. Do not call it from the handler of the task or of one of
 // those children, because it would wait for its own caller.

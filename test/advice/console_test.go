@@ -20,9 +20,10 @@ var forms = map[advice.Action]string{
 }
 
 var (
-	formAction = regexp.MustCompile(`<form [^>]*action="([^"]*)"`)
-	formField  = regexp.MustCompile(`<(?:input|textarea) [^>]*?name="(\w+)"[^>]*>`)
-	fieldValue = regexp.MustCompile(` value="([^"]*)"`)
+	formAction  = regexp.MustCompile(`<form [^>]*action="([^"]*)"`)
+	formField   = regexp.MustCompile(`<(?:input|textarea) [^>]*?name="(\w+)"[^>]*>`)
+	markCommand = regexp.MustCompile(`<code>(taskctl mark-done .*?)</code>`)
+	fieldValue  = regexp.MustCompile(` value="([^"]*)"`)
 )
 
 func (w *world) pageOf(name string) string {
@@ -43,6 +44,13 @@ func (o *operator) findForm(a advised, earlier []string) (submit func()) {
 	}
 	if !strings.Contains(html.UnescapeString(page), shown) {
 		o.t.Fatalf("%s does not show %q:\n%s", o.page, a.when, page)
+	}
+	if a.do == advice.MarkDone {
+		line := markCommand.FindStringSubmatch(html.UnescapeString(page))
+		if line == nil {
+			o.t.Fatalf("%s has no command that marks the key:\n%s", o.page, page)
+		}
+		return func() { o.mustRun(line[1]) }
 	}
 	id := forms[a.do]
 	if n := strings.Count(strings.Join(earlier, "\n"), ": taskctl resolve "); n > 0 && a.do == advice.Resolve {

@@ -58,8 +58,16 @@ var rows = []row{
 		deploy("charge"), step("charge", isBusy), placed, follow(NotWanted, Cancel), byHand("charge"),
 	}, cancelled, "charge"},
 	{"not received, done by hand", onQueue, story{
-		deploy("charge"), workerStops, placed, follow(NotReceived, Cancel), byHand("charge"), workerRuns,
+		deploy("charge"), workerStops, placed, follow(FinishByHand, MarkDone), byHand("charge"), workerRuns,
 	}, cancelled, "charge"},
+	{"not received, not wanted", onQueue, story{deploy("charge"), workerStops, placed, follow(NotReceived, Cancel), workerRuns}, cancelled, ""},
+	{"expired without a claim, done by hand", onQueue, story{
+		deploy("charge"), workerStops, placed, expires, workerRuns, lookAtLetter("2"),
+		follow(FinishByHand, MarkDone), byHand("charge"), follow(NothingLeft, Discard), placed,
+	}, cancelled, "charge"},
+	{"expired without a claim, not wanted", onQueue, story{
+		deploy("charge"), workerStops, placed, expires, workerRuns, lookAtLetter("2"), follow(MustNotRun, Cancel), placed,
+	}, cancelled, ""},
 	{"cancelled half-way", onBoth, story{
 		deploy("charge -refund @approval ship"), placed, run(cancelIt), follow(NotUndone, Undo, byHand("refund")),
 	}, cancelled, "charge refund"},

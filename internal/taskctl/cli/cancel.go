@@ -39,13 +39,17 @@ On an existing queue, cancel a running, waiting or failed task, and remove its d
 The command waits for a worker that holds the task, and prints the task's effect. Nothing is
 undone. Workers then drop every message with that type and key, but not those of other types.
 
+A cancel with --early lasts 387 days. Before you finish a task by hand that no worker has
+received, use taskctl mark-done instead, which lasts for good.
+
 The parent of a cancelled child gets an error, so resolve a child whose work you do by hand.
 A child whose last call has an unknown outcome needs --assert-not-applied.
 
 ` + sourceHelp,
 		Example: `  taskctl cancel letter-10 --reason 'ordered twice'
   taskctl cancel --type letter.print --since '2030-01-31 09:00Z' --dry-run
-  taskctl cancel 1042 --queue orders --reason 'shipped by hand'`,
+  taskctl cancel 1042 --queue orders --reason 'shipped by hand'
+  taskctl mark-done 1043 --queue orders --message-type order.place --reason 'shipped by hand'`,
 		Args: func(c *cobra.Command, args []string) error {
 			bulk := slices.ContainsFunc([]string{"type", "since", "until", "dry-run"}, c.Flags().Changed)
 			if bulk && (len(args) > 0 || request.IfVersion != "" || !c.Flags().Changed("type")) {
@@ -83,8 +87,10 @@ A child whose last call has an unknown outcome needs --assert-not-applied.
 			}
 		}
 		request.Reason, request.OnWait = all.Reason, a.waitNotice()
-		t.ifNoClaim = when(!request.Early, "to drop its message when it arrives, pass --early")
-		done, err := source.Cancel(c.Context(), t.ref(args[0]), request)
+		ref := t.ref(args[0])
+		mark := advice.Step{When: advice.FinishByHand, Do: advice.MarkDone, Args: advice.Args{Task: args[0], MessageType: ref.MessageType, NeedsType: !c.Flags().Changed("message-type")}}
+		t.ifNoClaim = when(!request.Early, "to drop its message when it arrives, pass --early; or, "+mark.Describe(namedTask{sourceFlags: t.flags()}.command(mark)))
+		done, err := source.Cancel(c.Context(), ref, request)
 		if others := done.OtherTypes; len(others) > 0 {
 			a.warn(fmt.Sprintf("this is only about %s, and the source also has the types %q; to stop a message of another type with this key: %s",
 				queues.TaskName(done.Task.Key, done.Task.MessageType), others, commandLine("cancel", args, t.flags(), "--early", messageTypeFlag(advice.Args{MessageType: others[0]}))))

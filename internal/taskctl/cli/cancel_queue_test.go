@@ -22,7 +22,7 @@ func TestCancel_StopsATaskOfAnExistingQueue(t *testing.T) {
 		{"cancel 7 --queue=shop", command.ExitOK, "CANCELLED | unknown | downstream"},
 		{"resolve 8 --queue=shop --all --result-ref=tray/8 --reason=r", command.ExitOK, "resolved"},
 		{"cancel 8 --queue=shop", command.ExitFailed, "completed"},
-		{"cancel 9 --queue=shop", command.ExitFailed, "--early"},
+		{"cancel 9 --queue=shop", command.ExitFailed, "--early & taskctl mark-done 9 --queue shop --message-type <TYPE> --reason"},
 		{"cancel 9 --queue=shop --early", command.ExitFailed, "--message-type"},
 		{"cancel 9 --queue=shop --early --message-type=ship", command.ExitOK, "CANCELLED | no claim"},
 		{"cancel --type=ship --dry-run --queue=shop", command.ExitUsage, "--type"},

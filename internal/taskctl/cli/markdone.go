@@ -30,12 +30,13 @@ func (a *app) markDone() *cobra.Command {
 	var path string
 	t := &target{app: a, readsClaims: true}
 	c := &cobra.Command{
-		Use: "mark-done KEY... | --file FILE", Short: "Record keys that another consumer has processed, so that workers drop them",
-		Long: `Record keys of one message type as done elsewhere. For 387 days, workers drop every
-message with that type and key, whatever its payload. A mark cannot be removed: start
-with --dry-run. The command needs only Cosmos DB, and can be repeated.
+		Use: "mark-done KEY... | --file FILE", Short: "Record keys that were processed elsewhere, so that workers drop them",
+		Long: `Record keys of one message type as done elsewhere. Workers drop every message with that
+type and key, whatever its payload: for good, unless they have -forget. A mark cannot be
+removed: start with --dry-run. The command needs only Cosmos DB, and can be repeated.
 
-A running or failed task stays as it is, and the command then exits with 1.
+A running or failed task stays as it is, and the command then exits with 1. A finished one
+counts as existing, so do a task's work by hand only if its key counts as marked.
 
 Until a worker of the source has registered, pass its --format, --key and --type-from,
 and its --consumer if it has one. They decide under which ids it looks for the marks.

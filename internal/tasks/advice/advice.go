@@ -67,7 +67,7 @@ const (
 	Deferred     Condition = "its retry is due, but an outage or a backlog can defer its message by up to 25 minutes at a time"
 	NoHandler    Condition = "the last worker that received it lacked the handler that it needs"
 	Overdue      Condition = "it is overdue, and its message seems to be lost"
-	NotReceived  Condition = "a message with this key may still be waiting in the queue; only if it must not run, or before you finish it by hand, block the key for 387 days, which cannot be undone"
+	NotReceived  Condition = "a message with this key may still be waiting in the queue; only if it must not run, block the key for 387 days, which cannot be undone"
 	NotUndone    Condition = "a cancel undoes nothing; if the task's effect must not remain"
 )
 
@@ -96,6 +96,8 @@ const (
 // The conditions for ending a task.
 const (
 	NotWanted      Condition = "if it should not run, or before you finish it by hand"
+	MustNotRun     Condition = "if it should not run within the next 387 days"
+	FinishByHand   Condition = "before you finish it by hand, which is safe only if the key then counts as marked"
 	NoLongerWanted Condition = "only to stop it for good" // describes an Optional cancel
 	GivenUp        Condition = "if you give it up"
 	NoMoreRuns     Condition = "it cannot run again; if you finish it by hand or give it up"
@@ -147,7 +149,7 @@ const (
 	Wait           Action = "wait"
 	Check          Action = "look for its effect in the downstream"
 	Undo           Action = "undo it in the downstream"
-	MarkDone       Action = "record its key as done elsewhere with taskctl mark-done, then discard the dead letter"
+	MarkDone       Action = "record its key as done elsewhere with taskctl mark-done, then discard any dead letter"
 	LookUp         Action = "replay it with taskctl dead-letters replay --if-not-found"
 	Deploy         Action = "deploy that handler, unless the workers have it by now; there is nothing else to do, because the task is tried again by itself, normally within 5 minutes"
 	Reconfigure    Action = "replays must go to a queue that its workers read; for a subscription, restart them with -retry-queue QUEUE"

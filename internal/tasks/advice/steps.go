@@ -362,11 +362,23 @@ func (p *plan) stop(when Condition) {
 	switch {
 	case p.AwaitedByParent():
 		p.endChild(when)
+	case p.Offers.Cancel && p.cancel.Early:
+		p.stopUnclaimed(when)
 	case p.Offers.Cancel:
 		p.add(when, Cancel, p.cancel)
 	default:
 		p.addIf(p.Offers.Discard, when, Discard, p.onLetter(true))
 	}
+}
+
+// stopUnclaimed adds the steps that block a key without a claim. An early cancel expires, after which a resend would
+// repeat work that was done by hand. So that work needs a mark, which lasts.
+func (p *plan) stopUnclaimed(when Condition) {
+	if when == NotWanted || when == NoMoreRuns {
+		when = MustNotRun
+	}
+	p.add(when, Cancel, p.cancel)
+	p.add(FinishByHand, MarkDone, Args{Task: p.cancel.Task, NeedsType: p.cancel.NeedsType, MessageType: p.cancel.MessageType})
 }
 
 // onLetter selects the task's own dead letter by ID, if its key would select another. An action that needs onePayload

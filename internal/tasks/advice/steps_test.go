@@ -210,8 +210,10 @@ func TestAdvise(t *testing.T) {
 
 		typed, untyped = registry.Setup{Types: []string{"order", "quote"}}, registry.Setup{Types: []string{"order"}, TypeFrom: "none"}
 		known          = deadletter.Unclaimed{Handled: true, Key: "7", MessageType: "Order"}
-		cancelKnown    = Step{NotWanted, Cancel, Args{Task: "7", Early: true, MessageType: "Order"}}
+		cancelKnown    = Step{MustNotRun, Cancel, Args{Task: "7", Early: true, MessageType: "Order"}}
 		cancelTyped    = Step{NotReceived, Cancel, Args{Task: "7", Early: true, NeedsType: true}}
+		markKnown      = Step{FinishByHand, MarkDone, Args{Task: "7", MessageType: "Order"}}
+		markUntyped    = Step{FinishByHand, MarkDone, Args{Task: "7"}}
 	)
 	type (
 		steps = []Step
@@ -311,12 +313,12 @@ func TestAdvise(t *testing.T) {
 		"refund queued":  {ofTask(aged(0), refunds, failed(message.AttemptsExhausted, journal.EffectPartial), replayed, noLetter), steps{{RunQueued, Wait, none}, abandon}, nil},
 
 		// A message without a claim.
-		"no claim":               {ofKey(typed), steps{cancelTyped}, nil},
-		"no claim, and no types": {ofKey(untyped), steps{{NotReceived, Cancel, Args{Task: "7", Early: true}}}, nil},
-		"no claim, none typed":   {ofKey(registry.Setup{Type: "order", Types: []string{"order"}}, ""), steps{{NotReceived, Cancel, Args{Task: "7", Early: true}}}, nil},
+		"no claim":               {ofKey(typed), steps{cancelTyped, {FinishByHand, MarkDone, Args{Task: "7", NeedsType: true}}}, nil},
+		"no claim, and no types": {ofKey(untyped), steps{{NotReceived, Cancel, Args{Task: "7", Early: true}}, markUntyped}, nil},
+		"no claim, none typed":   {ofKey(registry.Setup{Type: "order", Types: []string{"order"}}, ""), steps{{NotReceived, Cancel, Args{Task: "7", Early: true}}, markUntyped}, nil},
 		"no claim, no handler":   {ofKey(registry.Setup{}), nil, nil},
-		"expired":                {ofUnclaimed("TTLExpiredException", known), steps{{CauseFixed, Replay, on("1")}, cancelKnown}, also{Discard}},
-		"handler since deployed": {ofUnclaimed(message.UnknownTaskType, known), steps{cancelKnown, {WorkerChanged, Replay, on("1")}}, also{Repair, Discard}},
+		"expired":                {ofUnclaimed("TTLExpiredException", known), steps{{CauseFixed, Replay, on("1")}, cancelKnown, markKnown}, also{Discard}},
+		"handler since deployed": {ofUnclaimed(message.UnknownTaskType, known), steps{cancelKnown, markKnown, {WorkerChanged, Replay, on("1")}}, also{Repair, Discard}},
 		"handler still missing":  {ofUnclaimed(message.UnknownTaskType, deadletter.Unclaimed{}), steps{{GivenUp, Discard, on("1")}, {WorkerChanged, Replay, on("1")}}, also{Repair}},
 
 		// The task queue.

@@ -35,8 +35,9 @@ func (s *Server) earlyCancels(ctx context.Context, sources []*queues.Source, pag
 			t.rejected = rejected
 		}
 		t.idPrefix = fmt.Sprintf("waiting%d-", i)
+		facts := t.Explanation()
 		for _, form := range t.Forms() {
-			all = append(all, earlyCancel{source.Name(), t.Explanation(), form})
+			all, facts = append(all, earlyCancel{source.Name(), facts, form}), nil
 		}
 	}
 	return all

@@ -34,7 +34,9 @@ func findAddress(key string) string { return findPath + "?" + url.Values{"key": 
 
 // queueTask returns the dashboard's view of a task of an existing queue.
 func queueTask(source *queues.Source, situation advice.Situation) task {
-	t, m := task{Situation: situation}, situation.Letter
+	from := source.From
+	from.RetryQueue = ""
+	t, m := task{Situation: situation, sourceFlags: from.Flags()}, situation.Letter
 	t.target = func(s advice.Step) (string, []field) {
 		switch {
 		case s.Letters != nil && !situation.IsAboutTask(s), s.Do == advice.Show && s.Letters != nil:

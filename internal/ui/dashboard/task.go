@@ -30,6 +30,7 @@ type task struct {
 	rejected rejectedForm
 	idPrefix string // keeps the ids of its forms apart from those of another task on the page
 
+	sourceFlags  string // the existing queue, as arguments of taskctl
 	eraseAddress string // where the erase form is posted; empty if the page has none
 }
 

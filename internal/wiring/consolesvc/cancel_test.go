@@ -223,7 +223,7 @@ func cancelExpired(t *testing.T, subject *string) {
 			t.Fatalf("no dead letter in %s", found)
 		}
 		page := c.request(html.UnescapeString(link[1]), nil)
-		c.expect(page, "TTLExpiredException", "finish it by hand: cancel", "as after a resend", "!may or may not")
+		c.expect(page, "TTLExpiredException", "387 days: cancel", "taskctl mark-done --queue orders", "as after a resend", "!may or may not")
 		c.expect(c.request(c.request(c.formAddress(page, "cancel"), fill(page, "cancel")), nil), "Task cancelled.", "!with this key</h2>")
 		c.sendOrder(azservicebus.Message{Subject: subject})
 		c.expectEffects(0)
