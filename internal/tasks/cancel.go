@@ -88,7 +88,7 @@ func (c Cancellation) Cautions(now time.Time) (facts []string) {
 	}
 	task := &c.Task.Stored.Claim
 	if c.Task.Effect == "" {
-		facts = append(facts, "the task had no claim, so its message has not run, or ran so long ago that the claim has expired")
+		facts = append(facts, "the task had no claim, so its message has not run, or ran under a claim that was lost or forgotten")
 	}
 	if c.Warning != "" {
 		facts = append(facts, c.Warning)

@@ -131,7 +131,7 @@ func (t Task) Document() any {
 		return fields
 	}
 	return claimDocument{
-		Status: t.Status, Effect: t.Effect, AppliedSteps: t.AppliedSteps(), Warnings: t.StoredWarnings(), Progress: progressOf(&t.Stored.Claim),
+		Status: t.Status, Effect: t.Effect, AppliedSteps: t.AppliedSteps(), Warnings: t.StoredWarnings(), Expired: t.Expired, Progress: progressOf(&t.Stored.Claim),
 		Claim: t.Stored.Claim, ETag: t.Stored.ETag, AgeSeconds: int64(t.Stored.Age / time.Second), Workflow: workflowOf(&t.Stored.Claim), Family: t.Family,
 	}
 }
@@ -142,6 +142,7 @@ type claimDocument struct {
 	Effect       string   `json:"effect,omitzero"` // absent if no worker has received the task's message
 	AppliedSteps []string `json:"appliedSteps,omitempty"`
 	Warnings     []string `json:"warnings,omitempty"`
+	Expired      bool     `json:"expired,omitzero"`
 
 	Progress jsontext.Value `json:"progress,omitzero"` // the claim has it as a string
 

@@ -34,6 +34,10 @@ type Timeline struct {
 
 	// Standalone is set for a task of an existing queue, which has a claim and no execution.
 	Standalone bool `json:"standalone,omitzero"`
+	// Expired is set if that claim is a marker, which has no entries. The next two fields are set only then.
+	Expired       bool   `json:"expired,omitzero"`
+	Effect        string `json:"effect,omitzero"`
+	DoneElsewhere bool   `json:"doneElsewhere,omitzero"`
 
 	Response jsontext.Value `json:"-"` // as in Task
 }
@@ -98,6 +102,9 @@ func TimelineOfClaim(s claim.Stored) Timeline {
 	}
 	if c.Origin != nil {
 		t.Key, t.Type = c.Origin.Key, cmp.Or(c.TaskType, c.Origin.Type, "call")
+	}
+	if c.Expired() {
+		t.Expired, t.Effect, t.DoneElsewhere = true, ReportedEffect(c), c.DoneElsewhere()
 	}
 	return t
 }

@@ -139,12 +139,21 @@ func describeErasure(t tasks.Task) string {
 	return plain(formatTime(t.Erasure.At) + by(t.Erasure.By) + detail(t.Erasure.Reason))
 }
 
-// erasedRows reduces the table of an erased claim or execution to the rows that still have a meaning.
+// expiredNote describes a marker, which is stored like an erased claim, although no operator has erased it.
+const expiredNote = "its data has expired (-keep), and its key is remembered"
+
+// erasedRows reduces the table of a marker, or of an erased claim or execution, to the rows that still have a meaning.
 func erasedRows(rows [][]string, t tasks.Task) [][]string {
 	if t.Erasure == nil {
 		return rows
 	}
 	shown := []string{"execution", "type", "status", "run", "created", "ended", "effect", "cancelled", "warning", "parent", "task", "etag", "history"}
 	rows = slices.DeleteFunc(rows, func(row []string) bool { return !slices.Contains(shown, row[0]) })
+	if t.Expired {
+		if t.DoneElsewhere {
+			rows = append(rows, []string{"mark", tasks.LabelDoneElsewhere})
+		}
+		return append(rows, []string{"expired", expiredNote})
+	}
 	return append(rows, []string{"erased", describeErasure(t)}, []string{"messages", unsweptNote})
 }

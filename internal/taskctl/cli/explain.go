@@ -99,7 +99,7 @@ func (t *target) command(name string, e tasks.Error, flags ...string) string {
 }
 
 func (t *target) whyNoClaim() string {
-	const otherwise = "; otherwise the message has not run, or its claim has expired"
+	const otherwise = "; otherwise the message has not run, or its claim was lost or forgotten"
 	if t.changed("message-type") {
 		return "copy the key from the KEY column of " + t.listCommand() +
 			", and check --consumer and --message-type (the message's own type or the result of -type-from, not the worker's -type; omit it to search every type)" + otherwise

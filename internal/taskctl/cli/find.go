@@ -301,6 +301,11 @@ func outcomeOf(r queues.FoundView) []string {
 		facts = append(facts, "effect: "+effect)
 	}
 	switch waiting := advice.Of(r.Task).Waiting; {
+	case c.Expired():
+		if c.DoneElsewhere() {
+			facts = append(facts, tasks.LabelDoneElsewhere)
+		}
+		facts = append(facts, expiredNote)
 	case c.Erasure != nil:
 		facts = append(facts, "erased "+describeErasure(r.Task), unsweptNote)
 	case c.DoneElsewhere():

@@ -43,7 +43,7 @@ func (t *target) showRecent(ctx context.Context, list tasks.Page) error {
 	case list.More:
 		fmt.Fprintf(a.Stderr, "more results: continue with --after %s, raise --limit, or pass --all\n", list.Next)
 	case len(rows) == 0:
-		fmt.Fprintf(a.Stderr, "no task of consumer %q matches; case and spaces count in labels and types, a message has no task until a worker has started it, and a finished task is kept only for -keep\n", t.queue.ConsumerName())
+		fmt.Fprintf(a.Stderr, "no task of consumer %q matches; case and spaces count in labels and types, a message has no task until a worker has started it, and a finished task is listed only for -keep\n", t.queue.ConsumerName())
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (o *Source) claimOf(ctx context.Context, ref tasks.Ref) (stored claim.Store
 	}
 	stored, err = o.currentClaim(ctx, id)
 	if errors.Is(err, message.ErrNotFound) || err == nil && ref.ID != "" && !o.Owns(&stored.Claim) {
-		return claim.Stored{}, tasks.NotFound.Errorf("cannot read the task: %w of consumer %q: check the key and message type; its message may still be queued, or its claim has expired", tasks.ErrNoTask, o.ConsumerName())
+		return claim.Stored{}, tasks.NotFound.Errorf("cannot read the task: %w of consumer %q: check the key and message type; its message may still be queued, or its claim was lost or forgotten", tasks.ErrNoTask, o.ConsumerName())
 	}
 	return stored, err
 }

@@ -110,6 +110,8 @@ func checkResolved(c *claim.Claim, r claim.ResolveRequest) error {
 	switch n := len(c.Attempts); {
 	case c.Phase() != claim.PhaseCompleted:
 		return wire.Fix{Set: wire.FieldAll}.For(claim.ResolveError("it has no dead letter that could run its remaining steps: apply them yourself, and resolve every step at once"))
+	case c.Expired():
+		return claim.ResolveError("it has completed, and its data has expired")
 	case c.Erasure != nil:
 		return claim.ResolveError("it has completed, and is erased")
 	case n == 0 || c.Attempts[n-1].End != claim.EndResolved:

@@ -62,7 +62,7 @@ type ScheduledTask struct {
 	Key    string    `json:"key"`
 	Due    time.Time `json:"due"`
 	Claim  string    `json:"claim,omitzero"`  // absent until its start is recorded
-	Status string    `json:"status,omitzero"` // absent until then, and once its claim has expired
+	Status string    `json:"status,omitzero"` // absent until then, and once its claim is forgotten
 }
 
 // Unfinished reports whether the task exists, and has neither completed nor been cancelled.

@@ -111,6 +111,7 @@ type FoundView struct {
 	Claim      *claim.Claim     `json:"claim,omitzero"`
 	AgeSeconds int64            `json:"ageSeconds,omitzero"`   // the time since the claim's last write
 	Overdue    time.Time        `json:"overdueSince,omitzero"` // if the claim is overdue, when its message was due
+	Expired    bool             `json:"expired,omitzero"`      // the claim is a marker
 	Container  string           `json:"container,omitzero"`
 	Entity     string           `json:"entity,omitzero"`
 	Receipt    *receipt.Receipt `json:"receipt,omitzero"`
@@ -130,7 +131,7 @@ func ViewsOf(ctx context.Context, records Records, now time.Time, found []Found)
 		v := FoundView{Key: strings.ToValidUTF8(f.Key, "\uFFFD"), Consumer: f.Consumer, Type: f.Type, Container: f.Container, Entity: f.Entity, Receipt: f.Receipt}
 		if f.Claim != nil {
 			v.Claim, v.AgeSeconds, v.Task = &f.Claim.Claim, int64(f.Claim.Age/time.Second), tasks.OfClaim(*f.Claim, now)
-			v.Task.Conditions.Circumstances = c
+			v.Expired, v.Task.Conditions.Circumstances = v.Task.Expired, c
 			if due, overdue := f.Claim.Overdue(c); overdue {
 				v.Overdue = due.UTC().Truncate(time.Second)
 			}

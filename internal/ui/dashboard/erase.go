@@ -8,9 +8,10 @@ import (
 )
 
 // EraseForm returns the form that erases the task's data, or nil. It is not a step of the advice, because no
-// situation calls for an erase. An erased task has the form too, to finish an interrupted erase.
+// situation calls for an erase. An erased task has the form too, to finish an interrupted erase. A marker has
+// no data left to erase.
 func (t task) EraseForm() *stepForm {
-	if !t.CanOperate || t.eraseAddress == "" || t.Status == tasks.Running || t.Family.Use.Needed {
+	if !t.CanOperate || t.eraseAddress == "" || t.Status == tasks.Running || t.Family.Use.Needed || t.Expired {
 		return nil
 	}
 	f := &stepForm{Of: t, ID: "erase", Address: t.eraseAddress, Hidden: []field{{"nonce", rand.Text()}}}

@@ -88,6 +88,8 @@ func (t task) Headline() string {
 		return "No worker has a record of the message, and the queue’s previous consumer may have applied it"
 	case t.Failed() && t.HasOpenChildren() && t.FailedWith(message.ClaimMissing):
 		return "The record of a child is lost"
+	case t.Status == tasks.Cancelled && t.Expired: // a worker cancels a compensated or discarded task after -keep
+		return "The task was cancelled"
 	case t.Status == tasks.Cancelled:
 		return "An operator cancelled the task"
 	case t.Failed() && len(t.Children) > 0:
@@ -147,7 +149,7 @@ func (t task) Applied() string {
 	case t.DoneElsewhere:
 		return "Another consumer did the work, according to that operator. Workers drop the task’s messages."
 	case t.Effect == "" && t.Letter != nil && t.Letter.Claim == nil:
-		return "Nothing is recorded: a worker creates a record before any call, and this message has none. An older task with this key may have run, if its record has expired."
+		return "Nothing is recorded: a worker creates a record before any call, and this message has none. An older task with this key may have run, if its record was lost or forgotten."
 	case t.Effect == "":
 		return "This record does not show that: no worker has received the task’s message since the record was created. A task with this key may have run before."
 	case t.Effect == journal.EffectApplied:

@@ -412,6 +412,13 @@ func (s *story) resultOf(m wire.Moment) string {
 
 // stands adds remarks for a run that the reconciler resent, and for task messages that are still in the outbox.
 func (s *story) stands() {
+	if s.t.Expired {
+		outcome := prefixed("effect: ", s.t.Effect)
+		if s.t.DoneElsewhere {
+			outcome = tasks.LabelDoneElsewhere
+		}
+		s.remark(claims, time.Time{}, "its data has expired"+detail(outcome))
+	}
 	if r := s.t.Redispatch; r != nil {
 		s.remark(orchestrator, time.Time{}, fmt.Sprintf("run %d stalled: resent %s, most recently %s ago", r.Run, times(r.Times), seconds(r.AgeSeconds)))
 	}
