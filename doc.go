@@ -21,9 +21,8 @@
 //
 // Key is a jq expression. Choose a value that the producer repeats when it sends a message again,
 // such as an order number. Do not choose a MessageID that is new on every send, or a resent order is
-// charged again. A second message with the key of a completed task makes no call, for as long as
-// the claim is retained: 30 days, unless you set [Config.Keep]. One with the same key and another
-// payload is dead-lettered.
+// charged again. A second message with the key of a completed task makes no call, however late it
+// comes, unless you set [Config.Forget]. One with the same key and another payload is dead-lettered.
 //
 // # A handler
 //

@@ -18,7 +18,8 @@ var (
 	// ErrTaskUnfinished is wrapped, together with [ErrEraseRejected], if the task is running or waiting.
 	ErrTaskUnfinished = tasks.ErrUnfinished
 	// ErrTaskNotFound is wrapped by [Worker.Get], and together with [ErrEraseRejected], if the task has no claim: its
-	// message has not arrived, or its claim has expired. To remove the messages of such a key, cancel it and then erase it.
+	// message has not arrived, or its claim was lost or forgotten. To remove the messages of such a key, cancel it and
+	// then erase it.
 	ErrTaskNotFound = tasks.ErrNoTask
 )
 

@@ -88,8 +88,10 @@ type TaskFailure struct {
 // for an approval. For the orchestrator's tasks, use package client.
 //
 // The error wraps [ErrTaskNotFound] if the task has no claim: the key or message type is unknown, the producer's
-// message is still queued, or the claim has expired. Do not conclude that the task has not run, or never will. If you
-// then charge the order by hand, the customer may pay twice.
+// message is still queued, or the claim was lost or forgotten ([Config.Forget]). Do not conclude that the task has not
+// run, or never will. If you then charge the order by hand, the customer may pay twice.
+//
+// After [Config.Keep], a completed or cancelled task has [TaskInfo.Expired] set, and no result, labels or key.
 //
 // Nor does [EffectNone] prove that a rejected child's work is still to do. A replay of its parent may have run it again
 // as a new task, its successor. [TaskInfo.Warnings] reports that this is possible, and names a known successor: read

@@ -29,7 +29,7 @@ var errStopList = errors.New("the caller has stopped the list")
 // incomplete. The loop may cancel or erase the tasks that it gets.
 //
 // List finds only tasks that have a claim: not a producer's message that is still queued, nor a finished task whose
-// claim has expired ([Config.Keep]). It may read a lagging replica, and does not set [TaskWait.Holder]. For the current
+// data has expired ([Config.Keep]). It may read a lagging replica, and does not set [TaskWait.Holder]. For the current
 // state of one task, use [Worker.Get].
 //
 // List runs one query, and reads it a page at a time, so its cost grows with the matches and its memory does not. It

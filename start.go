@@ -38,9 +38,8 @@ var ErrStartRejected = errors.New("start rejected")
 // the task. For the orchestrator's tasks, use package client.
 //
 // Suppose that Start times out for the key "change-17". The task may run or not, so repeat the call with the same
-// arguments, as after any error but [ErrStartRejected]. The change is made once, for as long as the task's claim is
-// retained ([Config.Keep]). Do not generate a new key for the repeat: that is a second task, and makes the change
-// twice.
+// arguments, as after any error but [ErrStartRejected]. The change is made once, however late the repeat is, unless you
+// set [Config.Forget]. Do not generate a new key for the repeat: that is a second task, and makes the change twice.
 //
 // A repeat returns nil even if the task has failed or was cancelled, and does not run it again. To run a failed task
 // again, replay it. A repeat also returns nil if the task's handler has been removed, or is the one that

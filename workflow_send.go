@@ -15,9 +15,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// sendWindow is how long Workflow.Send may repeat a message. A consumer recognises a repeat only while it retains the
-// claim, 30 days by default. That is long enough for a repeat that is sent after 7 days, and then waits in the
-// consumer's queue for a task's whole lifetime of 21 days.
+// sendWindow is how long Workflow.Send may repeat a message. A consumer recognises a repeat only while it remembers the
+// key, which may be just 30 days if it has -forget. That is long enough for a repeat that is sent after 7 days, and then
+// waits in the consumer's queue for a task's whole lifetime of 21 days.
 const sendWindow = 7 * 24 * time.Hour
 
 // Send is a step that sends m to a queue or topic of the worker's namespace, such as the message that tells the

@@ -117,7 +117,8 @@ func TestWaiting_PageHasEveryReason(t *testing.T) {
 			inCode[constant.StringVal(all.value(name))] = true
 		}
 	}
-	delete(inCode, constant.StringVal(all.value("internal/core/claim.WaitAlone"))) // it is never stored or shown
+	delete(inCode, constant.StringVal(all.value("internal/core/claim.WaitAlone")))   // it is never stored or shown
+	delete(inCode, constant.StringVal(all.value("internal/core/claim.WaitExpired"))) // it identifies a marker, which does not wait
 	for _, row := range tableRows(t, "docs/reference/waiting.md") {
 		for _, found := range regexp.MustCompile("`([a-z-]+)`").FindAllStringSubmatch(row[0], -1) {
 			onPage[found[1]] = true
@@ -132,23 +133,23 @@ func TestWaiting_PageHasEveryReason(t *testing.T) {
 // the end of one constant's "package directory.name". After ~, the page rounds the value down. A row without a name has
 // a default that is no constant.
 var limitConstants = map[string]string{
-	"Claim retention (`-keep`)":                               "",
-	"Claim retention of a parent and its children":            "journal.MaxDuration",
-	"Task lifetime (`notAfter`)":                              "message.TaskLifetime",
-	"Deadline":                                                "message.DefaultDeadline",
-	"Replay delay (`-replay-settle`)":                         "claim.DefaultReplayDelay",
-	"Retention of a mark, an early cancel or an early signal": "claim.EarlyRetention",
-	"Wait for a changed handler":                              "claim.HandlerWait message.DefaultDeadline",
-	"Wait for an exclusive key":                               "message.DefaultDeadline",
-	"Lateness of a task's message":                            "claim.OverdueAfter",
-	"Lateness of a schedule's time":                           "schedule.MaxLate",
-	"A schedule's wait for its previous task":                 "schedule.MaxOverlapWait",
-	"Retries of a `sqltx` step":                               "sqltx.keyWindow",
-	"Retention of a `sqltx` step's receipt":                   "sqltx.receiptLifetime",
-	"Retries of a rejected `sqltx` start or signal":           "sqltx.retryRejectedFor",
-	"Retention of a versioned event's receipt":                "workersvc.keepReceipts",
-	"Registration of a stopped worker":                        "registry.Retention",
-	"Retention of an execution":                               "cosmos.executionRetention",
+	"A task's data (`-keep`)":                                  "claim.DefaultKeep",
+	"A task's key on an existing queue, or a mark (`-forget`)": "",
+	"Task lifetime (`notAfter`)":                               "message.TaskLifetime",
+	"Deadline":                                                 "message.DefaultDeadline",
+	"Replay delay (`-replay-settle`)":                          "claim.DefaultReplayDelay",
+	"Retention of an early cancel or an early signal":          "claim.EarlyRetention",
+	"Wait for a changed handler":                               "claim.HandlerWait message.DefaultDeadline",
+	"Wait for an exclusive key":                                "message.DefaultDeadline",
+	"Lateness of a task's message":                             "claim.OverdueAfter",
+	"Lateness of a schedule's time":                            "schedule.MaxLate",
+	"A schedule's wait for its previous task":                  "schedule.MaxOverlapWait",
+	"Retries of a `sqltx` step":                                "sqltx.keyWindow",
+	"Retention of a `sqltx` step's receipt":                    "sqltx.receiptLifetime",
+	"Retries of a rejected `sqltx` start or signal":            "sqltx.retryRejectedFor",
+	"Retention of a versioned event's receipt":                 "workersvc.keepReceipts",
+	"Registration of a stopped worker":                         "registry.Retention",
+	"Retention of an execution":                                "cosmos.executionRetention",
 
 	"Steps, waits and patches":                                           "journal.MaxSteps",
 	"Results of steps":                                                   "message.MaxStepResult journal.MaxResults",

@@ -14,7 +14,7 @@
 // [Handle], [RunStep] and [Compensate] run a function in a transaction that first inserts a receipt: a row under the
 // hash of the step's idempotency key. A second attempt waits for that row, and returns its result instead of running
 // the function. To the worker, such a step is [oneeffect.Idempotent] with a key window of 21 days.
-// [oneeffect.Worker.Run] deletes a receipt after 28, and warns if claims expire before that.
+// [oneeffect.Worker.Run] deletes a receipt after 28, and rejects an [oneeffect.Config.Forget] that is shorter.
 //
 // If the database is down or a table is missing, the task waits and spends no try. After a crash or a failed commit,
 // the next attempt finds out whether the step was applied. So a step that is then rejected has no effect, and its

@@ -29,7 +29,7 @@ const maxPayload = 252 << 10
 //
 // A row that fails is tried again, at intervals that grow to five minutes. Suppose that it is rejected, because its key
 // belongs to a task with another payload, or no worker has its handler. It is then tried for one day, and stays until
-// you delete it: later, the other task's claim would expire, and the row would run. Any other row is given up after nine
+// you delete it: if the other task's key were later forgotten, the row would run. Any other row is given up after nine
 // tenths of [oneeffect.Config.Keep] from its first try, which may have started the task. This query shows failed rows,
 // and due_at is null in those that were given up:
 //
