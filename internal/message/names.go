@@ -30,9 +30,15 @@ const (
 	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content
 )
 
-// AlreadyRun starts the description of an InvalidMessage that may be a resend of a task (worker/W17). Stored dead letters
-// are recognised by this text, so it must not change.
-const AlreadyRun = "a task with this key and payload has already run"
+// Parts of the description of an InvalidMessage that may be a resend (worker/W17). Stored dead letters are recognised
+// by these texts, so they must not change.
+const (
+	SamePayload  = "a task with this key and payload already exists"
+	OtherPayload = "a task with this key and another payload already exists"
+	IDInType     = "the message's type contains an id"
+	// RejectedBecause separates the advice on the other task from the worker's objection.
+	RejectedBecause = "; the worker has rejected it because "
+)
 
 // Reasons returns all the dead-letter reasons above.
 func Reasons() []string {

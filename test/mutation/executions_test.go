@@ -326,6 +326,11 @@ var executionMutants = []mutant{
 		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",
 	},
 	{
+		"O15", "a bulk replay runs a possible resend", "tasks/deadletter/scope.go",
+		`m.resend().Kind == ResendOrOther`, `false`,
+		"tasks/deadletter.TestResend_LimitsTheActions",
+	},
+	{
 		"O14", "a caller without the role read gets another caller's execution", "ui/api/withheld.go",
 		`name == PrincipalOf(ctx).Name`, `PrincipalOf(ctx).Name != ""`,
 		"ui/api.TestWithoutRead_GetsOnlyIDsAndStatuses",

@@ -72,7 +72,7 @@
 //	W17 A message whose claim id may not identify it starts no task, and is not dropped as another message's
 //	    duplicate. It is dead-lettered, unless its claim exists under its own MessageId, or it is a retry,
 //	    wake-up or replay of an accepted message. While that claim cannot be read, the message waits in place.
-//	    If another message's claim has its payload, the dead letter says so, and cannot be repaired.
+//	    The dead letter has the key, and names another message's claim under that id.
 //	W18 A 2xx that proves nothing fails an at-least-once call as OutcomeUnknown, so that only a replay with an
 //	    assertion repeats it. An operation that was accepted but cannot be polled fails an idempotent call likewise.
 //	W19 The first 409 of a call with a key is an unknown outcome, unless it is a stored response or the handler

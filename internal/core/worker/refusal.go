@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -20,20 +19,51 @@ type Refusal struct {
 	Description string // of the dead letter, as "CAUSE, so ADVICE"; it is logged, so it must not quote the message
 	MessageID   string // the producer's MessageId, as a claim stores it
 	ClaimID     string
+	Key         string
 	Formers     Formers
 	Payload     jsontext.Value // as a claim's fingerprint covers it
 }
 
-// noteResend replaces the advice if the claim of another message has this message's payload. A repair would then
-// run a resend under another key. A claim may be nil.
+// noteResend puts the advice on another message's claim first, because a repair would run a resend under another key.
+// A claim may be nil.
 func (r *Refusal) noteResend(claims []*claim.Claim) {
-	i := slices.IndexFunc(claims, func(c *claim.Claim) bool { return c != nil && (c.Matches("", r.Payload) || c.Replaced(r.Payload)) })
-	if i < 0 {
-		return
+	var other *claim.Claim
+	for _, c := range claims {
+		switch {
+		case c == nil, c.AwaitsMessage():
+		case c.Matches("", r.Payload), c.Replaced(r.Payload):
+			cause, _, _ := strings.Cut(r.Description, ", so ")
+			r.Description = ResendAdvice(c, true) + message.RejectedBecause + cause
+			return
+		default:
+			other = c
+		}
 	}
-	cause, _, _ := strings.Cut(r.Description, ", so ")
-	r.Description = fmt.Sprintf("%s (claim %s, %s): discard this message, unless it is a separate event, which the producer must send again with a key of its own; "+
-		"it may be either, because %s", message.AlreadyRun, claims[i].ID, claims[i].Status, cause)
+	if other != nil {
+		r.Description = message.Line(ResendAdvice(other, false) + message.RejectedBecause + r.Description)
+	}
+}
+
+// ResendAdvice is the advice on a refused message whose key has the claim c.
+func ResendAdvice(c *claim.Claim, samePayload bool) string {
+	if samePayload {
+		return message.SamePayload + DiscardResend(c)
+	}
+	return fmt.Sprintf("%s (claim %s, %s): compare the two in the producer's records or the downstream, and discard this message if it is a resend%s; "+
+		"repair or replay it only if it is a separate event", message.OtherPayload, c.ID, c.Status, unfinished(c))
+}
+
+// DiscardResend names the claim of which a message is probably a resend, and advises a discard. It follows a clause.
+func DiscardResend(c *claim.Claim) string {
+	return fmt.Sprintf(" (claim %s, %s): discard this message%s; only if it is a separate event, have the producer send it again with a key of its own",
+		c.ID, c.Status, unfinished(c))
+}
+
+func unfinished(c *claim.Claim) string {
+	if c.Status == claim.StatusFailed {
+		return ", but that task has failed, so its original dead letter still needs attention"
+	}
+	return ""
 }
 
 // Refuse returns the settlement of a message against which there is a refusal. accepted reports whether this very
@@ -57,11 +87,11 @@ func (w *Worker) Refuse(ctx context.Context, d delivery.Delivery, r *Refusal, ac
 }
 
 // refuseTask is Refuse for a handler's message. r may be nil.
-func (w *Worker) refuseTask(ctx context.Context, d delivery.Delivery, r *Refusal) (_ delivery.Settlement, refused bool) {
+func (w *Worker) refuseTask(ctx context.Context, d delivery.Delivery, r *Refusal) (s delivery.Settlement, refused bool) {
 	if r == nil {
 		return delivery.Settlement{}, false
 	}
-	return w.Refuse(ctx, d, r, func() (bool, error) {
+	s, refused = w.Refuse(ctx, d, r, func() (bool, error) {
 		if len(w.Handlers) == 0 { // a worker with only projections may have no claims container
 			return false, nil
 		}
@@ -81,4 +111,8 @@ func (w *Worker) refuseTask(ctx context.Context, d delivery.Delivery, r *Refusal
 		r.noteResend(claims)
 		return false, err
 	})
+	if s.Action == delivery.DeadLetter {
+		s.Key = r.Key
+	}
+	return s, refused
 }

@@ -19,7 +19,7 @@ func deliverDoubtful(b *worker.Env, messageID string, refuse bool) delivery.Sett
 		t := worker.Task{Task: worker.TaskOfRun(1), Source: claim.ExistingQueue, Origin: &claim.Origin{MessageID: messageID}}
 		t.ExecutionID = "shared"
 		if refuse {
-			t.Refusal = &worker.Refusal{Description: "doubtful, so repair it", MessageID: messageID, ClaimID: t.ExecutionID, Payload: t.Payload}
+			t.Refusal = &worker.Refusal{Description: "doubtful, so repair it", MessageID: messageID, ClaimID: t.ExecutionID, Key: "A-null", Payload: t.Payload}
 		}
 		var err error
 		t.Fingerprint, err = claim.Fingerprint("", t.Payload)
@@ -53,7 +53,7 @@ func TestRefusal_NamesTheTaskOfAResend(t *testing.T) {
 	worker.WithEnv(t, func(t *testing.T, b *worker.Env) {
 		deliverDoubtful(b, "m1", false)
 		got := deliverDoubtful(b, "m2", true).Description
-		if !strings.HasPrefix(got, message.AlreadyRun+" (claim shared, COMPLETED): discard") || !strings.HasSuffix(got, "because doubtful") {
+		if !strings.HasPrefix(got, message.SamePayload+" (claim shared, COMPLETED): discard") || !strings.HasSuffix(got, "because doubtful") {
 			t.Errorf("with the claim's payload: %q", got)
 		}
 		decode := b.Decode
@@ -62,10 +62,22 @@ func TestRefusal_NamesTheTaskOfAResend(t *testing.T) {
 			task.Refusal.Payload = []byte(`"other"`)
 			return task, err
 		}
-		if got := b.Deliver(t.Context(), 1).Description; got != "doubtful, so repair it" {
-			t.Errorf("with another payload: %q", got)
+		s := b.Deliver(t.Context(), 1)
+		if !strings.HasPrefix(s.Description, message.OtherPayload+" (claim shared, COMPLETED): compare") || !strings.HasSuffix(s.Description, "so repair it") || s.Key != "A-null" {
+			t.Errorf("with another payload: key %q, %q", s.Key, s.Description)
 		}
 	})
+}
+
+func TestResendAdvice_PointsToAFailedOriginal(t *testing.T) {
+	for _, status := range []claim.Status{claim.StatusFailed, claim.StatusCompleted} {
+		for _, same := range []bool{true, false} {
+			got := worker.ResendAdvice(&claim.Claim{Status: status}, same)
+			if strings.Contains(got, "original dead letter still needs attention") != (status == claim.StatusFailed) {
+				t.Errorf("%s: %q", status, got)
+			}
+		}
+	}
 }
 
 // Invariant worker/W17: an erased claim still recognises its message.

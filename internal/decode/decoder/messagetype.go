@@ -111,7 +111,7 @@ func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) 
 	switch t := m.messageType; {
 	case c.options.TypeFrom != "":
 		return ""
-	case len(d.OriginalID) >= shortestID && strings.Contains(t, d.OriginalID) && uuidText.FindString(d.OriginalID) != d.OriginalID:
+	case hasMessageID(t, d.OriginalID):
 		id, rest = "its MessageId", strings.ReplaceAll(t, d.OriginalID, "")
 		stable = `.messageId as $id | %s | split($id) | join("")`
 	case len(t) >= shortestUUID && uuidText.MatchString(t):
@@ -127,9 +127,38 @@ func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) 
 			stable += " with -type HANDLER"
 		}
 	}
-	return fmt.Sprintf("the message's type (its %s) contains %s, so a resend would probably run again: to leave out the id, set -type-from %s; "+
-		"if a resend has the same type, set -type-from %s, which keeps the types and ids; then replay the message; "+
-		"keep the flag for good, also in a rollback to an earlier release, or retries and resends run as second tasks", c.format.typeSource, id, stable, quoteFlag(whole))
+	return fmt.Sprintf("%s (its %s has %s), so a resend would probably run again: to leave out the id, set -type-from %s; "+
+		"if a resend has the same type, set -type-from %s, which keeps the types and ids; "+
+		"keep the flag for good, also in a rollback to an earlier release, or retries and resends run as second tasks; "+
+		"then replay the message with taskctl, unless an earlier release has run its key under another id: "+
+		"taskctl find KEY shows that only for recorded types, so check the downstream if the dead letter's effect is unknown, or it is a projection's",
+		message.IDInType, c.format.typeSource, id, stable, quoteFlag(whole))
+}
+
+// hasMessageID reports whether a type contains a MessageId other than a UUID.
+func hasMessageID(messageType, id string) bool {
+	return len(id) >= shortestID && strings.Contains(messageType, id) && uuidText.FindString(id) != id
+}
+
+// ResendTypes returns a test for the other types that the message's default type could be with another id. It
+// ignores -type-from, and returns nil if that type has no id, or the message is unreadable.
+func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(messageType string) bool {
+	m, err := c.read(ctx, d)
+	if err != nil {
+		return nil
+	}
+	own := m.ownType()
+	parts := []string{own}
+	if hasMessageID(own, d.OriginalID) {
+		parts = strings.Split(own, d.OriginalID)
+	} else if !uuidText.MatchString(own) {
+		return nil
+	}
+	for i, part := range parts {
+		parts[i] = uuidText.ReplaceAllLiteralString(regexp.QuoteMeta(Storable(part)), uuidText.String())
+	}
+	like := regexp.MustCompile("(?s)^" + strings.Join(parts, ".+") + "$")
+	return func(messageType string) bool { return messageType != own && like.MatchString(messageType) }
 }
 
 // typePath returns the value of -type-from that gives the message its default type.

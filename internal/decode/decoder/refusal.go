@@ -22,7 +22,7 @@ func (c *Consumer) refusal(ctx context.Context, d delivery.Delivery, m parsed, k
 		return nil, err
 	}
 	formers, err := c.formerClaims(ctx, d, m, key)
-	r := &worker.Refusal{Description: description, MessageID: Storable(d.OriginalID), ClaimID: ClaimID(c.options.Consumer, m.messageType, key), Formers: formers, Payload: m.payload}
+	r := &worker.Refusal{Description: description, MessageID: Storable(d.OriginalID), ClaimID: ClaimID(c.options.Consumer, m.messageType, key), Key: key, Formers: formers, Payload: m.payload}
 	if c.unquotes(m) {
 		r.Payload, _ = content.Unquote(m.payload)
 	}

@@ -316,6 +316,7 @@ At a terminal, it first asks about those whose effect is partial or unknown.
 The verdicts "outcome unknown", "handler changed" and "horizon expired" are skipped
 unless you select them by key or id, --sequence, --verdict or --failure. A "safe" one
 whose call may have succeeded needs its key or id, --sequence or --failure.
+A rejected message that may be a resend is skipped like "outcome unknown".
 
 On an existing queue, a discard stops no task: taskctl cancel does. A --key without
 a dead letter takes that key's claim off the list of overdue claims.`,

@@ -14,8 +14,8 @@ import (
 
 // halfDone counts the dead letters of a discard whose effect is partial or unknown (deadletter/O11).
 type halfDone struct {
-	count int
-	first []string
+	count, resends int
+	first          []string
 }
 
 // add counts a dead letter if it has such an effect, and reports whether it has.
@@ -23,15 +23,20 @@ func (h *halfDone) add(r tasks.Result) bool {
 	if !deadletter.NeedsConfirmation(r.Effect) {
 		return false
 	}
-	if h.count++; len(h.first) < maxCandidates {
+	if h.count++; r.Message != nil && r.Message.MayBeResend() {
+		h.resends++
+	} else if len(h.first) < maxCandidates {
 		h.first = append(h.first, cmp.Or(r.Key, r.ExecutionID, r.ID)+" ("+r.Effect+")")
 	}
 	return true
 }
 
 func (h *halfDone) warn(a *app) {
-	if h.count > 0 {
-		fmt.Fprintf(a.Stderr, "warning: %d may be half done, and a discard neither finishes nor undoes a task: %s\n", h.count, plain(strings.Join(h.first, ", "))+when(h.count > len(h.first), " and more"))
+	if h.resends > 0 {
+		fmt.Fprintf(a.Stderr, "warning: %d may be a resend of another task, which a discard does not change; if one is a separate event instead, the producer must send it again\n", h.resends)
+	}
+	if n := h.count - h.resends; n > 0 {
+		fmt.Fprintf(a.Stderr, "warning: %d may be half done, and a discard neither finishes nor undoes a task: %s\n", n, plain(strings.Join(h.first, ", "))+when(n > len(h.first), " and more"))
 	}
 }
 

@@ -146,6 +146,11 @@ func (p *plan) failed() {
 		p.stop(NotWanted)
 	case m != nil && m.Inherited:
 		p.inherited(m.Unclaimed)
+	case m != nil && m.MayBeResend():
+		p.add(IsResend, Discard, p.onLetter(false))
+		p.addIf(o.Repair, NoResend, Repair, p.onLetter(false))
+		p.addIf(o.Replay, NoResendAndChanged, Replay, p.replayArgs())
+		p.addIf(o.Assert, NoResendAndChanged, Assert, p.onLetter(false))
 	case m != nil && m.Reason == message.IdempotencyKeyReused:
 		p.correction(*m)
 	case p.claim != nil && m == nil:

@@ -31,4 +31,6 @@
 //	O12 A dead letter that could continue a task is not discarded while that task keeps an exclusive key.
 //	O13 A start-over or repair of a task that has received a signal requires ForgetSignals. Even then, a
 //	    replay of a selection skips that task, unless the selection is by its key.
+//	O15 A refused message whose key has, or may have, another task never has the effect none, and is not replayed in
+//	    a selection. It is not replayed at all if that task has its payload, or its type with another id.
 package deadletter

@@ -68,7 +68,9 @@ func (m Message) nothingToRun() finding {
 
 // unproven covers a message whose claim is missing, unknown or too old to show whether the task has run.
 func (m Message) unproven() finding {
-	switch missing := m.Claim == nil; {
+	switch missing, resend := m.Claim == nil, m.resend(); {
+	case resend.Kind == ResendFound:
+		return finding{verdict: Inert, why: resend.Why, final: true}
 	case missing && m.IsChild():
 		return finding{verdict: HorizonExpired, why: "it is a child whose record (its claim) is missing, so it may already have run, and can never run again"}
 	case missing && m.Reason == message.ClaimMissing && m.Text(delivery.PropertyNotAfter) != "":
@@ -79,8 +81,10 @@ func (m Message) unproven() finding {
 		return finding{verdict: HorizonExpired, why: whyNoClaim}
 	case m.tooOld, m.Reason == message.TooOld:
 		return finding{verdict: HorizonExpired, why: "it is too old to rely on its claim"}
-	case m.mayBeResend():
-		return finding{verdict: Inert, why: whyResend, final: true}
+	case resend.Kind == ResendUnchecked:
+		return finding{verdict: OutcomeUnknown, why: resend.Why}
+	case resend.Kind == ResendOrOther:
+		return finding{verdict: Inert, why: resend.Why}
 	case m.Reason == message.InvalidMessage:
 		return finding{verdict: Inert, why: whyInert}
 	case m.Unidentified:

@@ -28,6 +28,7 @@ type Message struct {
 
 	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim
 	Unclaimed               Unclaimed
+	Resend                  Resend
 
 	HasRepairedPayload bool // an operator replaced the claim's payload, and this message has the new one
 	HasReplacedPayload bool // an operator replaced the claim's payload, and this message has an old one
@@ -137,7 +138,7 @@ func (m Message) Effect() string {
 		return c.Effect()
 	// A dead letter with the reason InvalidMessage may be the scheduled retry of a task that has already made a call.
 	// So its effect counts as unknown, unless it is repairable, which proves that it had no effect.
-	case NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil:
+	case NeedsCheck(m.Verdict), m.MayBeResend(), m.Reason == message.InvalidMessage && m.Repairable() != nil:
 		return journal.EffectUnknown
 	case m.Verdict == AlreadyDone:
 		return journal.EffectApplied

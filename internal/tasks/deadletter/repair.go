@@ -22,22 +22,15 @@ const (
 	whyKeyTaken  = "it was not applied, and another event has its entity and key: discard it if that event corrects it, and otherwise repair it with an unused key"
 	whyContested = "the producer sent another body with its entity and key, and one may correct the other, so a repair could be a second effect: " +
 		"discard it and, only if it is a different event, send it as a new message with an unused key"
-	whyResend = message.AlreadyRun + ", so a repair could be a second effect: discard it and, only if it is a separate event, send it as a new message with a key of its own"
 )
-
-// mayBeResend reports whether the worker has refused the message, and found its payload in another message's claim
-// (worker/W17).
-func (m Message) mayBeResend() bool {
-	return m.Claim == nil && m.Reason == message.InvalidMessage && strings.HasPrefix(m.Description, message.AlreadyRun)
-}
 
 // refuseRepair refuses another payload unless something proves that the present one has had no effect.
 func (m Message) refuseRepair() error {
 	switch c := m.Claim; {
 	case m.Inherited:
 		return errors.New(whyInherited + ": if it did not, replay it unchanged with an assertion, and repair it if it returns")
-	case m.mayBeResend():
-		return errors.New(whyResend)
+	case m.resend().Kind >= ResendUnchecked:
+		return errors.New(m.resend().Why)
 	case m.Event == receipt.Contested:
 		return errors.New(whyContested)
 	case m.Event == receipt.Recorded, m.Event == receipt.Replaced, m.Reason == message.ReceiptConflict && m.Event != receipt.KeyTaken:

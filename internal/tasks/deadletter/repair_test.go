@@ -30,18 +30,6 @@ func TestRepairable_AdvisesWaitingOnlyIfAResultCanCome(t *testing.T) {
 	}
 }
 
-func TestRepairable_RejectsAPossibleResend(t *testing.T) {
-	now := time.Now()
-	for description, effect := range map[string]string{message.AlreadyRun + " (claim a, COMPLETED)": "unknown", "the message has an incomplete key": "none"} {
-		m := Message{Dead: delivery.Dead{Reason: message.InvalidMessage, Description: description}, Run: 1}
-		m.OriginalEnqueuedAt = now
-		m.Judge(nil, now)
-		if err := m.CheckReplay(ReplayOptions{Body: []byte("{}")}); m.Effect() != effect || (err == nil) != (effect == "none") {
-			t.Errorf("%s: got the effect %q and %v, want %q", description, m.Effect(), err, effect)
-		}
-	}
-}
-
 func TestOtherKeyAdvice_NeedsAFailedClaim(t *testing.T) {
 	for c, want := range map[*claim.Claim]string{
 		nil:                              "resolve or replay",

@@ -30,6 +30,7 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 	switch {
 	case m.refusals == nil: // it was not judged, so err refuses it, and it must not join a run either
 	case s.Named:
+	case m.resend().Kind == ResendFound: // err names the earlier claim
 	case s.OnlyInherited(o) && !m.Inherited:
 		err = ExcludedError("an assertion about a selection covers only inherited dead letters")
 	case errors.Is(err, ErrSuperseded), errors.As(err, new(NoLookupError)):
@@ -55,6 +56,8 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 // unwanted returns an ExcludedError if something suggests that the task should not run from this dead letter.
 func (m Message) unwanted(s Scope, o ReplayOptions) error {
 	switch {
+	case m.resend().Kind == ResendOrOther:
+		return ExcludedError("their keys have tasks with other payloads, so they may be resends, and are replayed only one by one")
 	case m.Lapsed() && !s.Filter.NamesFailure():
 		return ExcludedError("they expired before a worker ran them, so they are replayed only if selected one by one or by their failure")
 	case m.Inherited && s.Filter.Verdict == "" && !o.Asserted:
@@ -74,8 +77,10 @@ func (m Message) CheckDiscard(s Scope) error {
 	switch {
 	case m.belongsToHolder():
 		return ErrKeepsKey
-	case s.Named, s.Filter.Discards(m.Verdict, m.NeedsCheck()):
+	case s.Named, s.Filter.Discards(m.Verdict, m.NeedsCheck() || m.MayBeResend()):
 		return nil
+	case m.MayBeResend():
+		return ExcludedError("they may be resends or separate events, so they are discarded only if selected one by one, by their verdict or by their failure")
 	case m.Compensation.NeedsCheck() && m.Compensation.Remaining:
 		return ExcludedError("their remaining compensations have not run" + onlyByFailure)
 	case m.Compensation.Unverified:

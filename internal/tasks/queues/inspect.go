@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/tasks/deadletter"
 )
@@ -30,6 +31,9 @@ type Inspector struct {
 
 	// Owns, if set, limits the claims that a dead letter may name. With any other, the message counts as unidentified.
 	Owns func(*claim.Claim) bool
+
+	// Scopes returns the recorded message types. Without it, an earlier task under another type cannot be ruled out.
+	Scopes func() ([]registry.Scope, error)
 
 	// OtherConsumers is set by Inspect. If Consumer has no claim for a message, the other consumers that
 	// have an unfinished claim for it are added here.
@@ -121,6 +125,8 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 			m.Unidentified = !event || !slices.Contains(withoutClaim, dead.Reason) // a projection of release 0.2.0 sets no property
 			m.Inherited = !event && !deadletter.NeverReceived(dead)
 		}
+	} else if dead.Reason == message.InvalidMessage {
+		err = in.inspectResend(ctx, &m)
 	}
 	if err == nil && stored != nil {
 		stored.Claim, err = stored.Claim.WithoutFinalChildren(ctx, in.readClaim)

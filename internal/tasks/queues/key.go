@@ -72,6 +72,7 @@ type keyed struct {
 	id, claim string
 	run       int
 	rank      int
+	resend    bool // see deadletter.Message.MayBeResend
 	conflicts bool // the message reuses a task's key with a different payload
 }
 
@@ -97,7 +98,7 @@ func (o *Source) byName(ctx context.Context, names []string) (map[string][]keyed
 	}
 	r.keys = o.newKeyFilter(ctx, r.inspector.Registered, names...)
 	return found, r.each(ctx, func(m deadletter.Message) error {
-		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure, conflicts: m.Reason == message.IdempotencyKeyReused}
+		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure, resend: m.MayBeResend(), conflicts: m.Reason == message.IdempotencyKeyReused}
 		if m.NeverRan() {
 			k.rank = neverRan
 		} else if m.Returned() && m.Repairs(deadletter.ReplayOptions{}) {
@@ -136,6 +137,9 @@ func (o *Source) idsOf(ctx context.Context, names []string, p pick) (ids []strin
 	}
 	for _, name := range names {
 		all := found[name]
+		if slices.ContainsFunc(all, func(k keyed) bool { return k.claim != "" }) { // the key means the task, not its resends
+			all = slices.DeleteFunc(slices.Clone(all), func(k keyed) bool { return k.resend })
+		}
 		if slices.ContainsFunc(all, func(k keyed) bool { return k != all[0] && (k.claim == "" || k.claim != all[0].claim) }) {
 			return nil, ambiguous(name, all, errSeveralTasks)
 		}

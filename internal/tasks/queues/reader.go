@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"
 )
@@ -92,6 +94,9 @@ func (o *Source) read(ctx context.Context, s tasks.Selection) (r *reader, err er
 	r = &reader{
 		Selection: s, o: o, ids: newIDSet(), only: newIDSet(), claims: map[string]bool{},
 		inspector: Inspector{Claims: o.Claims, Consumer: o.ConsumerName(), Registered: NewRegistered(o.Fleet, o.From.Entity())},
+	}
+	if o.Records != nil {
+		r.inspector.Scopes = sync.OnceValues(func() ([]registry.Scope, error) { return o.Records.Scopes(ctx) })
 	}
 	if o.Confined {
 		r.inspector.Owns = o.Owns

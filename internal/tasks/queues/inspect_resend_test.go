@@ -1,0 +1,108 @@
+package queues_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/internal/wiring/workersvc"
+	"oneeffect/test/fixture/services"
+)
+
+// redeploy replaces the worker with one that handles every message type.
+func (s *shop) redeploy(configure func(*workersvc.Config)) {
+	s.stopWorker()
+	_, s.stopWorker = services.StartWorker(s.Fixture, "worker", func(c *workersvc.Config, _ *process.Deps) {
+		c.Queue, c.EventsTopic, c.Format, c.Key, c.Type, c.HandlersFile = "orders", "", "json", ".body.id", "ship", ""
+		c.Handlers = []*handler.Handler{s.carrier.handler()}
+		configure(c)
+	})
+	time.Sleep(time.Minute)
+	var err error
+	s.op.Fleet, err = s.db.Fleet(s.Context())
+	s.Must(err)
+}
+
+// Invariant deadletter/O15.
+func TestResend_UnderAnotherType(t *testing.T) {
+	for _, id := range []string{"00000000-0000-4000-8000-%012d", "message-%d"} {
+		inShop(t, false, func(t *testing.T, s *shop) {
+			typed := func(prefix, key string, n int) *azservicebus.Message {
+				m := order(key)
+				m.MessageID, m.Subject = new(fmt.Sprintf(id, n)), new(prefix+fmt.Sprintf(id, n))
+				return m
+			}
+			record := func(messageType string) {
+				s.Must(s.db.Finder().AddScopes(t.Context(), []registry.Scope{{Consumer: "orders", Type: messageType}}))
+			}
+			// Release 0.8.0 has completed order a.
+			earlier := *typed("Placed ", "a", 0).Subject
+			c := claim.Claim{ID: decoder.ClaimID("orders", earlier, "a"), Status: claim.StatusCompleted, TTL: 86400, Fingerprint: "f", Origin: &claim.Origin{Consumer: "orders", Type: earlier, Key: "a"}}
+			_, err := s.db.Claims().Record(c.ID).Create(t.Context(), c)
+			s.Must(err)
+			record(earlier)
+
+			s.redeploy(func(*workersvc.Config) {})
+			s.send("orders", typed("Placed ", "a", 1), typed("Cancelled ", "a", 2), typed("Placed ", "b", 3))
+			s.redeploy(func(c *workersvc.Config) { c.TypeFrom = `.subject | split(" ")[0]` })
+			resend := s.letters()[0]
+			for _, o := range []deadletter.ReplayOptions{fixed, asserted, {Body: []byte(`{"id":"c"}`)}} {
+				if err := resend.CheckReplay(o); err == nil || !strings.Contains(err.Error(), c.ID+", COMPLETED") {
+					t.Errorf("replay with %+v: %v", o, err)
+				}
+			}
+			if resend.Text(delivery.PropertyKey) != "a" || resend.Effect() != "unknown" || s.letters()[2].Effect() != "none" {
+				t.Errorf("got the properties %v and the effect %q", resend.Properties, resend.Effect())
+			}
+
+			s.redeploy(func(*workersvc.Config) {})
+			inert := tasks.Action{Selection: tasks.Selection{Filter: deadletter.Filter{Verdict: deadletter.Inert}}}
+			s.wantProgress(deadletter.Progress{Total: 3, Done: 2, Skipped: 1})(s.op.Replay(t.Context(), inert, fixed))
+			time.Sleep(time.Minute)
+
+			for n := range registry.MaxScopes {
+				record(*typed("Placed ", "", 100+n).Subject)
+			}
+			for _, m := range s.letters() {
+				if m.Effect() != "unknown" || m.CheckReplay(fixed) == nil || m.CheckReplay(asserted) != nil || !strings.Contains(m.Why, "downstream") {
+					t.Errorf("with a full record: effect %q, because %s", m.Effect(), m.Why)
+				}
+			}
+		})
+	}
+}
+
+// With -strict-key, release 0.8.0 dead-letters a resend without looking for its claim.
+func TestResend_DeadLetterOfAnEarlierRelease(t *testing.T) {
+	inShop(t, false, func(t *testing.T, s *shop) {
+		s.redeploy(func(c *workersvc.Config) { c.Key, c.AllowNullKeyParts = `"\(.body.id)-\(.body.part)"`, true })
+		const original = `{"id":"a","part":null}`
+		s.send("orders", &azservicebus.Message{Body: []byte(original)})
+		old := s.rollBack()
+		for _, body := range []string{original, `{"id":"a","part":null,"sentAt":1}`, `{"id":"b","part":null}`} {
+			m := &azservicebus.Message{Body: []byte(body)}
+			m.ApplicationProperties = map[string]any{delivery.PropertyOriginalID: "resend"}
+			old.reject(m, message.InvalidMessage)
+		}
+		for i, want := range []deadletter.ResendKind{deadletter.ResendFound, deadletter.ResendOrOther, deadletter.NoResend} {
+			if m := s.letters()[i+1]; m.Resend.Kind != want || (m.Repairable() != nil) != (want == deadletter.ResendFound) {
+				t.Errorf("%s: got %+v, want the kind %d", m.Body, m.Resend, want)
+			}
+		}
+		if m, err := s.op.Letter(t.Context(), tasks.Selection{Tasks: []tasks.Ref{{Key: "a-null"}}}); err != nil || m.Claim == nil {
+			t.Errorf("the key does not select the failed task's own dead letter: %v", err)
+		}
+	})
+}
