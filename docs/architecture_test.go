@@ -133,8 +133,8 @@ func under(dir string) group {
 }
 
 var product = []group{
-	under("cmd"), under("internal/ui"), under("internal/wiring"), under("internal/ui"), under("internal/orchestrator"), under("internal/azure"),
-	under("internal/call"), under("internal/decode"), under("internal/fleet"), under("internal/core"), under("internal/message"),
+	under("cmd"), under("internal/taskctl"), under("internal/wiring"), under("internal/ui"), under("internal/orchestrator"), under("internal/azure"),
+	under("internal/call"), under("internal/tasks"), under("internal/decode"), under("internal/fleet"), under("internal/core"), under("internal/message"),
 }
 
 var witness = []group{

@@ -104,6 +104,7 @@ type billedDeployment struct {
 	task          string   // the name under which test/bench/bill reports the cost of this deployment's task
 	taskTelemetry string   // the deployment's name in infra/check/testdata/ingestion.json
 	containers    []string // the Cosmos DB containers that store a task
+	markers       bool     // a task leaves a marker
 	requests      float64
 	// entities is the number of Service Bus entities that have an alert for dead letters. sources is the number that
 	// have an alert for waiting messages.
@@ -128,7 +129,7 @@ func (in billInputs) deployments() (project, fullStack billedDeployment) {
 		return billedApp{vCPUs, in.number(parameters, passed("minReplicas")), idle, telemetry, max(1/rate, cpuSeconds(program)/vCPUs)}
 	}
 	const initFiles = "internal/wiring/devtool/template/"
-	project = billedDeployment{parameters: initFiles + "main.parameters.json.tmpl", task: "init project", taskTelemetry: "init project", containers: []string{"claims"}, entities: 1, sources: 1}
+	project = billedDeployment{parameters: initFiles + "main.parameters.json.tmpl", task: "init project", taskTelemetry: "init project", containers: []string{"claims"}, markers: true, entities: 1, sources: 1}
 	project.apps = []billedApp{
 		collector(project.parameters),
 		worker(initFiles+"worker.parameters.json.tmpl", "init project", "init worker", "Library worker on an existing queue", in.number(benchmarks, `\| Tasks per second \| \d+ \| (\d+)`)),
@@ -237,6 +238,10 @@ func (in billInputs) millionTasks(d billedDeployment) []billLine {
 	for _, container := range d.containers {
 		stored += in.perTask(d, "byte-days in "+container) * 24 / hoursPerMonth * million / gigabyte
 	}
+	var markers float64
+	if d.markers {
+		markers = in.perTask(d, "bytes of its marker") * million / gigabyte
+	}
 	ingested := in.measured(d.taskTelemetry+": bytes per task") * million / gigabyte
 	var seconds, compute float64
 	for _, a := range d.apps {
@@ -244,8 +249,9 @@ func (in billInputs) millionTasks(d billedDeployment) []billLine {
 		compute += a.secondsPerTask * million * in.replicaSecond(a, "active")
 	}
 	return []billLine{
-		{"Cosmos DB requests and TTL deletes", fmt.Sprintf("%.1f million RU", units), units * in.price("Cosmos DB serverless")},
+		{"Cosmos DB requests, markers and TTL deletes", fmt.Sprintf("%.1f million RU", units), units * in.price("Cosmos DB serverless")},
 		{"Cosmos DB storage until expiry", fmt.Sprintf("%.1f GB-months", stored), stored * in.price("Cosmos DB storage")},
+		{"Cosmos DB storage of markers, in every later month", fmt.Sprintf("%.1f GB-months", markers), markers * in.price("Cosmos DB storage")},
 		{"Service Bus", fmt.Sprintf("%.0f million operations", operations), operations * in.price("Service Bus Standard, operations")},
 		{"Telemetry", fmt.Sprintf("%.2f GB", ingested), ingested * in.price("Azure Monitor ingestion")},
 		{"Container Apps replicas", fmt.Sprintf("%.1f hours", seconds/3600), compute},
@@ -312,7 +318,7 @@ func TestBill_FollowsFromTheQuantitiesAndPrices(t *testing.T) {
 }
 
 func TestBill_NewProjectIsWithinItsBudget(t *testing.T) {
-	const budget = 96
+	const budget = 98
 	in := readBillInputs(t)
 	project, _ := in.deployments()
 	if total := billTotal(in.busyMonth(project)); total > budget {

@@ -132,7 +132,7 @@ func TestKeep_LeavesAHalfDoneTaskWhole(t *testing.T) {
 	})
 }
 
-func TestKeep_FreesAnExclusiveKeyOnlyOnceItsHolderIsGivenUp(t *testing.T) {
+func TestKeep_FreesAnExclusiveKeyOnlyOnceItsHolderIsEnded(t *testing.T) {
 	withShop(t, oneeffect.Config{}, func(s *shop) {
 		holder, next := orderOf(halfDone), orderOf(completes)
 		holder.Account, next.Account = "7", "7"
@@ -142,7 +142,7 @@ func TestKeep_FreesAnExclusiveKeyOnlyOnceItsHolderIsGivenUp(t *testing.T) {
 			t.Error("a task has taken the key of a half-done one")
 		}
 		s.Must(s.Cancel(s.Context(), oneeffect.Ref{Key: next.Key, MessageType: "account"}))
-		s.discard(holder)
+		s.Must(s.Cancel(s.Context(), oneeffect.Ref{Key: holder.Key, MessageType: "account"}))
 		s.sweepAfter(keep)
 		next.Key = "later"
 		if s.send(next); s.counted()["ship later"] != 1 {
@@ -237,7 +237,6 @@ func TestKeep_ExtendsClaimsThatWouldExpire(t *testing.T) {
 		s.pass(5 * year)
 		s.send(all...)
 		s.expectEffects(effects)
-		s.reopen()
 		s.expectItems("STARTSWITH(c.id, '~value:')", 1)
 	})
 }

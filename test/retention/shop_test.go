@@ -162,7 +162,7 @@ func (s *shop) workflow(wf *oneeffect.Workflow[order]) (_ string, err error) {
 // send has the worker run the orders, before it can have swept.
 func (s *shop) send(orders ...order) {
 	bus := s.ServiceBusSDK("shop")
-	defer s.CloseClient(bus)
+	defer func() { s.Must(bus.Close(s.Context())) }() // or it would renew its token for years
 	sender, err := bus.NewSender("orders", nil)
 	s.Must(err)
 	for _, o := range orders {

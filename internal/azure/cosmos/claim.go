@@ -1,7 +1,6 @@
 package cosmos
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +63,6 @@ type claimRecord struct {
 	id      string
 	key     azcosmos.PartitionKey
 	session string // the session token of the last response
-	date    string // the Date header of the last response
 }
 
 func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
@@ -136,7 +134,7 @@ func (r *claimRecord) Delete(ctx context.Context, unchanged claim.ETag) error {
 
 // write sends one version of the claim and returns its ETag.
 func (r *claimRecord) write(ctx context.Context, o operation, c claim.Claim, send func(context.Context, *azcosmos.ContainerClient, []byte) (azcosmos.ItemResponse, error)) (claim.ETag, error) {
-	document, err := encodeClaim(&c, time.Now().Add(r.d.ClockSkew()))
+	document, err := encodeClaim(&c, r.Now())
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", o.name, r.id, err)
 	}
@@ -157,7 +155,6 @@ func (r *claimRecord) do(ctx context.Context, o operation, send request) error {
 	o.id, o.session = r.id, r.session
 	err := r.d.onItems(ctx, &o, containerClaims, send)
 	r.session = o.session
-	r.date = cmp.Or(o.date, r.date)
 	return err
 }
 

@@ -73,7 +73,7 @@ func dateOf(header string) time.Time {
 	return date
 }
 
-func (r *claimRecord) Now() time.Time { return dateOf(r.date) }
+func (r *claimRecord) Now() time.Time { return time.Now().Add(r.d.ClockSkew()) }
 
 // StoreValue creates the item. An upsert that arrived late could undo an extension.
 func (r *claimRecord) StoreValue(ctx context.Context, digest string, value []byte, retention time.Duration) (time.Time, error) {

@@ -284,7 +284,7 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
-	if old.held() && old.Origin != nil { // its holder may have stored a value that the claim does not refer to
+	if n := len(old.Attempts); old.Origin != nil && n > 0 && old.Attempts[n-1].End == "" { // that attempt may have stored a value that the claim does not refer to
 		next.LongAttachments = true
 	}
 	next.Owner, next.Fence = owner, old.Fence+1

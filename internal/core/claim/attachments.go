@@ -17,7 +17,7 @@ import (
 
 // Attachments reads and writes the attachments of one claim. Its times are by the clock of Cosmos DB.
 type Attachments interface {
-	// Now returns the time of the last response for the claim itself.
+	// Now estimates the current time.
 	Now() time.Time
 	// StoreValue stores a value for the given retention, and returns when it expires. It extends a value that exists.
 	StoreValue(ctx context.Context, digest string, value []byte, retention time.Duration) (until time.Time, err error)
@@ -108,9 +108,10 @@ func extendValues(ctx context.Context, record Record, next *Claim) error {
 }
 
 // Retire shortens the life of a finished task's attachments, if a long wait has extended it. They stay for
-// RepeatWindow, because the sender of a repeated signal may need the message. If Retire fails, they go with the task's data.
+// RepeatWindow, because the sender of a repeated signal may need the message. If Retire fails, they go with the task's
+// data, as those of a child always do.
 func (m *Manager) Retire(ctx context.Context, c *Claim) error {
-	if !c.Finished() || !c.LongAttachments || c.retention() <= longRetention {
+	if !c.Finished() || !c.LongAttachments || c.retention() <= longRetention || c.Parent != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)

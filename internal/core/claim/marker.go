@@ -1,10 +1,6 @@
 package claim
 
-import (
-	"time"
-
-	"oneeffect/internal/core/journal"
-)
+import "oneeffect/internal/core/journal"
 
 // WaitExpired is the Waiting.Reason of a marker. That field is indexed, and the value sorts after every other, so a
 // query skips markers without loading them.
@@ -24,7 +20,7 @@ func Marker(s *Stored) Claim {
 		ID: c.ID, Status: c.Status, Run: c.Run, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Fence: c.Fence,
 		Origin: &Origin{Consumer: c.Origin.Consumer, Type: c.Origin.Type, TypeFrom: c.Origin.TypeFrom},
 		Result: c.Result, Journal: journal.Journal{Failure: c.Failure}, Parent: c.Parent, Children: Children{Total: c.Children.Total}, Forget: s.Claim.Forget, Version: c.Version,
-		Erasure: &Erasure{Reason: "its data has expired", At: s.now().UTC().Truncate(time.Second)},
+		Erasure: &Erasure{Reason: "expired"},
 		Waiting: &Waiting{Reason: WaitExpired}, HolderWrite: HolderWrite{At: s.WrittenAt},
 	}
 	if c.DoneElsewhere() {

@@ -120,13 +120,14 @@ func (d Document) Stored(etag ETag, written, now time.Time) Stored {
 	if c.Finished() {
 		s.Lasting, c.NotBefore = c.Expired() || !d.NotBefore.IsZero(), time.Time{}
 	}
-	if ttl := cmp.Or(d.DataTTL, d.Keep); s.Lasting && ttl > 0 {
+	switch ttl := cmp.Or(d.DataTTL, d.Keep); {
+	case c.Expired() && c.Erasure != nil:
+		c.TTL, c.Erasure.At = 0, written
+	case !s.Lasting, ttl == 0:
+	case !c.Finished() && c.HasWaited(): // 0.8.0 starts a wait without updating dataTtl
+		c.TTL = max(ttl, c.Keep+seconds(c.NotAfter.Sub(written)-message.TaskLifetime))
+	default:
 		c.TTL = ttl
-		if !c.Finished() && c.HasWaited() { // 0.8.0 starts a wait without updating dataTtl
-			c.TTL = max(ttl, c.Keep+seconds(c.NotAfter.Sub(written)-message.TaskLifetime))
-		}
-	} else if c.Expired() {
-		c.TTL = 0
 	}
 	return s
 }

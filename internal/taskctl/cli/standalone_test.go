@@ -116,11 +116,11 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		s.register(queue, registry.Setup{Topic: "shop", Subscription: "shipping", Format: "json", RetryQueue: queue})
 	}
 	untyped := decoder.ClaimID("orders", "", "12")
-	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1, Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1}}})
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Origin: &claim.Origin{Consumer: "orders", Key: "12"}, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1, Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1}}})
 	check(err)
 	polled := decoder.ClaimID("orders", "", "13")
 	_, err = db.Claims().Record(polled).Create(ctx, claim.Claim{
-		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		ID: polled, Origin: &claim.Origin{Consumer: "orders", Key: "13"}, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Released: true, Waiting: &claim.Waiting{Reason: claim.WaitPolling, Description: "the operation is running", Fence: 1},
 		Journal: journal.Journal{Pending: journal.Pending{Unrecorded: 1}},
 	})

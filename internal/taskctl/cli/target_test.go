@@ -72,6 +72,7 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `ship {"id":"2"}`, `ship {"id":"3"}`, `ship {"id":"3","n":2}`, `ship {"id":"rejected"}`, `ship {"id":"both"}`, `order {"id":"both"}`, `ship {"id":"7"}`)
 	const resolve, shop = " --result-ref=tray/2 --reason=r", " --queue=shop"
+	s.registerTaskWorker()
 	runCases(t, s.env, []commandCase{
 		{"get 2", command.ExitUnreachable, "--queue shop & --orchestrator-url"},
 		{"resolve 2" + resolve, command.ExitUnreachable, "--queue shop"},

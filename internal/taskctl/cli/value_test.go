@@ -44,6 +44,7 @@ func TestResolve_SuppliesALargeValueAsAdvised(t *testing.T) {
 		o.PutClaim("rejected", func(c *claim.Claim) { c.Status, c.Journal = claim.StatusFailed, j })
 		s = startShop(t)
 		s.env = append(s.env, env...)
-		follow(s, "rejected --queue tasks", o.Claims.Store.Record("rejected"))
+		s.registerTaskWorker()
+		follow(s, "rejected", o.Claims.Store.Record("rejected"))
 	}
 }

@@ -36,7 +36,7 @@ func (o *Source) Search(ctx context.Context, ref tasks.Ref) ([]Found, error) {
 		if errors.Is(err, message.ErrNotFound) || err == nil && stored.Claim.TaskType != ref.MessageType {
 			return nil, nil
 		} else if err == nil {
-			o.warn("%q is this claim's handler; its message had no type, so omit the message type", ref.MessageType)
+			o.warn("%q is this claim's handler; its message had no type, so omit the message type (--message-type)", ref.MessageType)
 		}
 	}
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 )
 
 // measureStorage counts one task's settled messages, the items that it leaves in Cosmos DB, and the request units
-// for deleting those items when they expire.
+// for removing those items when they expire.
 func measureStorage(t *testing.T, table *measure.Table) {
 	for _, d := range []struct {
 		name       string
-		containers []string
+		containers []string // nil on an existing queue
 		run        func(site)
 	}{
-		{"init project", []string{"claims"}, func(s site) {
+		{"init project", nil, func(s site) {
 			s.startInitWorker("worker", idempotent, 0)
 			s.send(1, 0)
 		}},
@@ -45,6 +45,9 @@ func measureStorage(t *testing.T, table *measure.Table) {
 				table.Row("a task, "+d.name+": byte-days in "+container, "per task", measure.Goal{}, "").Add(byteDays)
 				expiry += units
 			}
+			if d.containers == nil {
+				expiry = s.measureMarkers(table, d.name)
+			}
 			table.Row("a task, "+d.name+": settlements", "per task", measure.Goal{}, "").Add(float64(settled))
 			table.Row("a task, "+d.name+": request units at expiry", "per task", measure.Goal{}, "").Add(expiry)
 		})
@@ -54,20 +57,26 @@ func measureStorage(t *testing.T, table *measure.Table) {
 // expireTask deletes the only completed item of a container, as its TTL would. It returns the item's size multiplied
 // by its retention in days, and the request units of the delete.
 func (s site) expireTask(name string) (byteDays, units float64) {
-	container, err := s.CosmosSDK("reader").NewContainer(cosmos.DefaultDatabase, name)
-	s.Must(err)
-	page, err := container.NewQueryItemsPager(`SELECT * FROM c WHERE c.status = "COMPLETED"`, azcosmos.NewPartitionKey(), nil).NextPage(s.Context())
-	if s.Must(err); len(page.Items) != 1 {
-		s.t.Fatalf("%s has %d completed items, want 1", name, len(page.Items))
-	}
+	container, text := s.completedItem(name)
 	properties, err := container.Read(s.Context(), nil)
 	s.Must(err)
 	item := struct {
 		ID  string `json:"id"`
 		TTL int32  `json:"ttl"`
 	}{TTL: *properties.ContainerProperties.DefaultTimeToLive}
-	s.Must(json.Unmarshal(page.Items[0], &item))
+	s.Must(json.Unmarshal(text, &item))
 	deleted, err := container.DeleteItem(s.Context(), azcosmos.NewPartitionKeyString(item.ID), item.ID, nil)
 	s.Must(err)
-	return float64(len(page.Items[0])) * float64(item.TTL) / (24 * time.Hour).Seconds(), float64(deleted.RequestCharge)
+	return float64(len(text)) * float64(item.TTL) / (24 * time.Hour).Seconds(), float64(deleted.RequestCharge)
+}
+
+// completedItem returns a completed item of a container.
+func (s site) completedItem(name string) (*azcosmos.ContainerClient, []byte) {
+	container, err := s.CosmosSDK("reader").NewContainer(cosmos.DefaultDatabase, name)
+	s.Must(err)
+	page, err := container.NewQueryItemsPager(`SELECT * FROM c WHERE c.status = "COMPLETED"`, azcosmos.NewPartitionKey(), nil).NextPage(s.Context())
+	if s.Must(err); len(page.Items) == 0 {
+		s.t.Fatalf("%s has no completed item", name)
+	}
+	return container, page.Items[0]
 }
