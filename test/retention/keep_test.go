@@ -108,7 +108,7 @@ func TestMarker_IsUnderstoodByEveryReader(t *testing.T) {
 	})
 }
 
-// A half-done task keeps its large results and its children, so that it can be finished after years (claim/C46).
+// A half-done task keeps its large results and its children, so that it can be finished after years (claim/C45, claim/C46).
 func TestKeep_LeavesAHalfDoneTaskWhole(t *testing.T) {
 	withShop(t, oneeffect.Config{}, func(s *shop) {
 		o := orderOf(splits)
