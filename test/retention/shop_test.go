@@ -64,6 +64,7 @@ type shop struct {
 	t      *testing.T
 	config oneeffect.Config
 	stop   func()
+	yearly bool // the worker has the schedule "report"
 
 	mu      sync.Mutex
 	open    bool           // nothing is rejected
@@ -90,6 +91,14 @@ func (s *shop) start() {
 	labels := oneeffect.WithLabels(func(order) map[string]string { return map[string]string{"name": person} })
 	oneeffect.HandleWorkflow(s.Worker, "order", s.workflow, labels)
 	oneeffect.HandleWorkflow(s.Worker, "account", s.workflow, oneeffect.WithExclusive(func(o order) string { return o.Account }))
+	if s.yearly {
+		oneeffect.Handle(s.Worker, "report", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[oneeffect.Occurrence]) (bool, error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.effects["report "+t.Payload.Due.Format("2006")]++
+			return true, nil
+		}, oneeffect.WithSchedule("0 0 1 1 *", "UTC", oneeffect.MissedLatest))
+	}
 	s.stop = s.Go(s.Run)
 	time.Sleep(time.Second)
 }
