@@ -76,3 +76,28 @@ func (r *claimRecord) DeleteAttachments(ctx context.Context, c *claim.Claim) (de
 	}
 	return deleted, listErr
 }
+
+func (r *claimRecord) DeleteAttachmentsBefore(ctx context.Context, c *claim.Claim, before time.Time) error {
+	found, listErr := r.attachments(ctx, c)
+	for item := range found {
+		if err := ignore(message.ErrNotFound, r.d.deleteIfWrittenBefore(ctx, item, before)); err != nil {
+			return err
+		}
+	}
+	return listErr
+}
+
+func (d *Database) deleteIfWrittenBefore(ctx context.Context, item string, before time.Time) error {
+	life, err := readFromPrimary[itemLife](ctx, d, &operation{name: "read current item", id: item})
+	if err != nil {
+		return err
+	}
+	if life.Written >= before.Unix() {
+		return message.ErrConflict
+	}
+	condition, err := ifMatch(life.ETag)
+	if err != nil {
+		return err
+	}
+	return d.onItems(ctx, &operation{name: "delete item", id: item, write: true}, containerClaims, deleting(item, item, condition))
+}

@@ -29,6 +29,9 @@ type Attachments interface {
 	ExpireAttachments(ctx context.Context, c *Claim, within time.Duration) error
 	// DeleteAttachments deletes every attachment, even one that c no longer refers to, and returns their number.
 	DeleteAttachments(ctx context.Context, c *Claim) (int, error)
+	// DeleteAttachmentsBefore is like DeleteAttachments, but returns message.ErrConflict instead of deleting an attachment
+	// that was written at or after the given time. That one may belong to a new task with the same id (C47).
+	DeleteAttachmentsBefore(ctx context.Context, c *Claim, before time.Time) error
 }
 
 const (

@@ -171,10 +171,7 @@ func (u upkeeper) dispose(ctx context.Context, s Stored, chore Chore) error {
 		err = u.disposeChild(ctx, &s, number, chore)
 	}
 	if attached && err == nil {
-		err = u.timed(ctx, func(ctx context.Context) error {
-			_, err := record.DeleteAttachments(ctx, c)
-			return err
-		})
+		err = u.timed(ctx, func(ctx context.Context) error { return record.DeleteAttachmentsBefore(ctx, c, s.now()) })
 	}
 	switch {
 	case err != nil:
