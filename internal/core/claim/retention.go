@@ -120,12 +120,14 @@ func (d Document) Stored(etag ETag, written, now time.Time) Stored {
 	if c.Finished() {
 		s.Lasting, c.NotBefore = c.Expired() || !d.NotBefore.IsZero(), time.Time{}
 	}
+	waiting := c.Keep + seconds(c.NotAfter.Sub(written)-message.TaskLifetime)
 	switch ttl := cmp.Or(d.DataTTL, d.Keep); {
 	case c.Expired() && c.Erasure != nil:
 		c.TTL, c.Erasure.At = 0, written
 	case !s.Lasting, ttl == 0:
-	case !c.Finished() && c.HasWaited(): // 0.8.0 starts a wait without updating dataTtl
-		c.TTL = max(ttl, c.Keep+seconds(c.NotAfter.Sub(written)-message.TaskLifetime))
+	// 0.8.0 starts a wait without updating dataTtl. A small difference comes from the clocks, and is no such wait.
+	case !c.Finished() && c.HasWaited() && waiting > ttl+seconds(time.Hour):
+		c.TTL = waiting
 	default:
 		c.TTL = ttl
 	}
