@@ -23,6 +23,7 @@
 //	children*     a search that is described under Children
 //	value         a sixth, described under Large results
 //	exclusive*    a search that is described under Exclusive keys
+//	keep*         a search that is described under Markers
 //
 // # Invariants
 //
@@ -273,6 +274,27 @@
 // A delivery is atomic until it has acquired the claim, and so is a call with the write of its outcome.
 // A call ends within the replay delay, and so does an operation once its task is cancelled, or if no claim records it.
 // The search omits children, compensations and the lines in which waiters are parked.
+//
+// # Markers
+//
+// This search tries every order of the requests of claim.Manager.Upkeep and one other process. The sweep reads its claim
+// first, so that claim may be outdated, and it may crash before any later request. The other process is a second sweep,
+// worker.Worker.Handle with a resend or a replay, or an operator who records a replay or a discard, cancels, erases or
+// signals. The task is a workflow with an attachment, two effects and a compensation. Its claim is older than -keep, and is
+// completed, cancelled, half-done, discarded, compensated, unfinished, without an effect, or a marker. Two cases are also
+// older than -forget, and one is a younger claim of release 0.8.0. In every state (claim/C45 to C48):
+//
+//   - No step is applied twice, although the downstream has expired its idempotency keys. Only -forget allows that.
+//   - A marker is COMPLETED or CANCELLED, and has the true effect, no data and no attachment. No write restores data.
+//   - A sweep does not end a half-done task, unless it was discarded and has had no dead letter or replay since.
+//   - A sweep overwrites no run that a worker has acquired, and deletes no attachment of a task that can still run.
+//   - An outdated sweep does not change the claim of a new task with the same key.
+//
+// After each race, two months pass. Later sweeps must then have removed the data, a resend must repeat nothing, and a
+// replay must complete a half-done task. With -deep, a worker and an operator race at once with a sweep that deletes no claim.
+//
+// Reads are current, no write is lost or late, and only the sweep crashes. A call is atomic with the request before it.
+// The search omits children, repairs, resolves, waits and the queries of package sweeper.
 //
 // `make model` explores more than `go test` does.
 package model
