@@ -73,6 +73,7 @@ type feature struct {
 	round    func(*simulation) (pending bool)
 	atRest   func(*simulation) // called when all work has finished, while the processes still run
 	epilogue func(*simulation) // called after the atRest hooks of all features
+	sequel   func(*simulation) // called after all epilogues, once the history is complete; it may stop the processes
 
 	attend  func(*advisedOperator, taskReport) (handled bool) // may handle a task in place of the operator
 	observe func(*simulation, taskReport)                     // called for each report that the operator reads

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -77,6 +78,15 @@ type itemLife struct {
 
 func (l itemLife) expires() time.Time { return time.Unix(l.Written+l.TTL, 0) }
 
+// neededUntil returns how long a claim's values must last. A claim of an existing queue has the largest time to live, 68
+// years, which no value that was written earlier can match. Its values must have half of that left (claim/C45).
+func (l itemLife) neededUntil() time.Time {
+	if l.TTL == math.MaxInt32 {
+		l.TTL /= 2
+	}
+	return l.expires()
+}
+
 // valueWrite is a write of a value's item. Its life is zero after a delete.
 type valueWrite struct {
 	itemLife
@@ -124,7 +134,7 @@ func (s *simulation) checkValues(task string) {
 				continue
 			}
 			until := expiryAt(writes, id, v.n)
-			s.expect(checkValue, c.expires().Sub(until) < valueSlack, "at event %d, the claim of %s lasts until %v, and its value until %v", v.seq, task, c.expires(), until)
+			s.expect(checkValue, c.neededUntil().Sub(until) < valueSlack, "at event %d, the claim of %s needs its value until %v, which lasts until %v", v.seq, task, c.neededUntil(), until)
 			if n > 0 && claims[n-1].held() && claims[n-1].Fence < v.Fence {
 				s.count(valueTakenOver)
 			}

@@ -10,6 +10,7 @@ import (
 // claimSeen is the state of one claim so far in the simulation.
 type claimSeen struct {
 	doc         *document
+	swept       *document // the newest version, if a sweep has written it; see inspection.checkSwept
 	at          time.Time // when the newest version was written
 	leased      time.Time // when the lease was last extended; storing a signal, for example, does not extend it
 	stamp       int64     // the _ts of the write that last extended the lease
@@ -49,6 +50,7 @@ func (i *inspection) claimOfTask(task string) *claimSeen {
 
 // checkClaim checks a write of a claim against the claim's previous version.
 func (i *inspection) checkClaim(v version) {
+	i.claimOf(v.id).swept = nil
 	if v.doc == nil {
 		seen := i.claimOf(v.id)
 		// Only a placeholder claim may be deleted, after its signals were copied to the task's claim.
@@ -74,7 +76,7 @@ func (i *inspection) checkClaim(v version) {
 	cancelsItself := old != nil && next.Parent != nil && next.Status == "CANCELLED" && by == pod(old.Owner) // claim/C37
 	requested := old != nil && next.CancelRequested && !old.CancelRequested && !cancelsItself
 	annotated := old != nil && next.Owner == old.Owner &&
-		(!runsTasks(by) || old.Owner == "" || next.signalCount() > old.signalCount() || requested || old.awaitsKey() || next.freesKeyOf(old))
+		(!runsTasks(by) || old.Owner == "" || next.signalCount() > old.signalCount() || requested || old.awaitsKey() || next.freesKeyOf(old) || next.endsDiscardOf(old))
 	if !annotated {
 		s.authorised = false
 	}

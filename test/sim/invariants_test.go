@@ -98,6 +98,9 @@ func (i *inspection) inspect() {
 			i.checkCall(m.call)
 		case m.commit != nil:
 			i.commits(m.commit)
+			for _, v := range m.commit.swept {
+				i.checkSwept(v)
+			}
 		case m.event.Service == "sim" && m.event.Kind == "jump":
 			d, _ := time.ParseDuration(m.event.Reason)
 			i.jumps = append(i.jumps, jump{m.at, d})

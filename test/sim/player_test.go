@@ -218,7 +218,7 @@ func (pl *player) stopping(r *running) {
 
 // finish records the final state and stops everything.
 func (pl *player) finish() {
-	pl.h.lasted = time.Since(pl.start)
+	pl.h.lasted = cmp.Or(pl.h.lasted, time.Since(pl.start))
 	for _, r := range pl.slots {
 		pl.stopping(r)
 	}

@@ -99,6 +99,8 @@ func (s *simulation) play(pl *player) {
 	// Call entries for its side effect: it records the last messages of wf.Send as effects. That must happen here,
 	// while the test still runs in virtual time.
 	s.vendor.entries("")
+	s.h.lasted = time.Since(s.start)
+	s.each(func(f *feature) func(*simulation) { return f.sequel })
 	s.finish()
 	if err := s.vendor.server.Close(); err != nil {
 		s.reportProblem(err.Error())

@@ -58,12 +58,17 @@ type document struct {
 		Replaceable bool `json:"replaceable"`
 	} `json:"failure"`
 
-	Parent          *struct{}               `json:"parent"`
-	Erasure         *struct{}               `json:"erasure"`
-	Successor       string                  `json:"successor"`
-	Exclusive       struct{ Key string }    `json:"exclusive"`
-	CancelRequested bool                    `json:"cancelRequested"`
-	Waiting         struct{ Reason string } `json:"waiting"`
+	Parent          *struct{}                `json:"parent"`
+	Erasure         *struct{}                `json:"erasure"`
+	Cancellation    *struct{ Reason string } `json:"cancellation"`
+	Successor       string                   `json:"successor"`
+	Exclusive       struct{ Key string }     `json:"exclusive"`
+	CancelRequested bool                     `json:"cancelRequested"`
+	Waiting         struct {
+		Reason string
+		Fence  int64
+		Resent bool
+	} `json:"waiting"`
 
 	Workflow struct {
 		Carrier string
@@ -143,6 +148,7 @@ type commit struct {
 	seq      uint64    // the position of the event log at the commit
 	at       time.Time // the true time, without the injected clock jumps
 	versions []version
+	swept    []version // the writes that apply -keep. They are kept apart, so that the checks see a claim as its task has left it
 }
 
 // call is one request as the downstream received it.
@@ -217,6 +223,12 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 				w.decodeErrors = append(w.decodeErrors, err.Error())
 			}
 			seen.doc.effect, seen.doc.replay = stored.Effect(), stored.Replay
+		}
+		if container == "claims" && appliesKeep(w.created[v.ID], seen.doc) {
+			c.swept = append(c.swept, seen)
+			continue
+		}
+		if container == "claims" && seen.doc != nil {
 			if t := w.specs[seen.doc.task()]; t != nil && seen.doc.Rounds.Payload != "" {
 				if err := seen.doc.readRound(t.Program); err != nil {
 					w.decodeErrors = append(w.decodeErrors, err.Error())
