@@ -2,6 +2,7 @@ package retention
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -238,5 +239,17 @@ func TestKeep_ExtendsClaimsThatWouldExpire(t *testing.T) {
 		s.send(all...)
 		s.expectEffects(effects)
 		s.expectItems("STARTSWITH(c.id, '~value:')", 1)
+	})
+}
+
+// After years, children and parents are due at once, and one sweep replaces them all.
+func TestKeep_ReplacesOverdueFamiliesInOneSweep(t *testing.T) {
+	withShop(t, oneeffect.Config{}, func(s *shop) {
+		for i := range 10 {
+			s.send(order{Key: fmt.Sprint(i), Course: splits})
+		}
+		time.Sleep(moment)
+		s.sweepAfter(5 * year)
+		s.expectItems(markers, 30)
 	})
 }

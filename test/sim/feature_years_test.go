@@ -67,13 +67,7 @@ func (s *simulation) resendAfterYears() {
 	}
 
 	s.sweep(func() { s.Disarm(noSweeps) })
-	// A family may need two sweeps. Its children are overdue too, and a sweep that extends one first skips the parent.
-	single := maps.Clone(ended)
-	maps.DeleteFunc(single, func(_ string, c *claim.Claim) bool { return c.Parent != nil || c.Children.Total > 0 })
-	s.checkMarkers(single, unswept)
-	if len(single) < len(ended) {
-		s.sweep(func() {})
-	}
+	s.checkMarkers(ended, unswept)
 	resendAll("after a sweep")
 	s.checkMarkers(ended, unswept)
 }

@@ -208,21 +208,21 @@ func (u upkeeper) cancel(ctx context.Context, s *Stored, chore Chore) error {
 	return u.replace(ctx, s, next)
 }
 
-// disposeChild leaves a child that was written since its parent was read, because it may belong to a new task.
-func (u upkeeper) disposeChild(ctx context.Context, parent *Stored, number int, chore Chore) error {
-	child, err := u.ReadChild(ctx, parent.Claim.ID, number)
-	switch {
-	case child == nil, chore == ChoreReplace && child.Claim.Expired():
-		return err
-	case !child.UpdatedAt.Before(parent.now()):
-		return message.ErrConflict
-	}
-	return ignoreMissing(u.dispose(ctx, *child, chore))
-}
-
-func ignoreMissing(err error) error {
-	if errors.Is(err, message.ErrNotFound) {
-		return nil
+// disposeChild leaves a child whose age began after its parent was read, because it may belong to a new task.
+func (u upkeeper) disposeChild(ctx context.Context, parent *Stored, number int, chore Chore) (err error) {
+	for range 2 { // a sweep may extend the child just then
+		var child *Stored
+		switch child, err = u.ReadChild(ctx, parent.Claim.ID, number); {
+		case child == nil, chore == ChoreReplace && child.Claim.Expired():
+			return err
+		case !child.WrittenAt.Before(parent.now()):
+			return message.ErrConflict
+		}
+		if err = u.dispose(ctx, *child, chore); errors.Is(err, message.ErrNotFound) {
+			return nil
+		} else if !errors.Is(err, message.ErrConflict) {
+			break
+		}
 	}
 	return err
 }
