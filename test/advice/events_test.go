@@ -201,3 +201,15 @@ var (
 		o.Must(err)
 	})
 )
+
+// keyedBy sets the key of the next worker.
+func keyedBy(key string, allowNull bool) event {
+	return func(o *operator) {
+		o.configure = func(c *oneeffect.Config) { c.Key, c.AllowNullKeyParts = key, allowNull }
+	}
+}
+
+// nullPart gives the order's key a null part, unless it has the address of a repair.
+func nullPart(allowed bool) event {
+	return keyedBy(`[.body.order, (if .body.to == "office" then "-2" else .body.part end)] | join("")`, allowed)
+}

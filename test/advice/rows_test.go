@@ -60,6 +60,16 @@ var rows = []row{
 	{"not received, done by hand", onQueue, story{
 		deploy("charge"), workerStops, placed, follow(FinishByHand, MarkDone), byHand("charge"), workerRuns,
 	}, cancelled, "charge"},
+	{"a null key part, resent", onQueue, story{
+		nullPart(true), deploy("charge"), orderTo("old"), nullPart(false), workerRuns, orderTo("old"), lookAtLetter("2"), follow(IsResend, Discard),
+	}, completed, "charge:old"},
+	{"a null key part, another order", onQueue, story{
+		nullPart(true), deploy("charge"), orderTo("old"), nullPart(false), workerRuns, orderTo("other"), lookAtLetter("2"), follow(NoResend, Repair),
+	}, completed, "charge:old charge:office"},
+	{"a null key part, another order and -key", onQueue, story{
+		nullPart(true), deploy("charge"), orderTo("old"), nullPart(false), workerRuns, orderTo("other"), lookAtLetter("2"),
+		keyedBy(`if .body.to == "old" then .body.order else .body.to end`, false), follow(NoResendAndChanged, Replay, workerRuns),
+	}, completed, "charge:old charge:other"},
 	{"not received, not wanted", onQueue, story{deploy("charge"), workerStops, placed, follow(NotReceived, Cancel), workerRuns}, cancelled, ""},
 	{"expired without a claim, done by hand", onQueue, story{
 		deploy("charge"), workerStops, placed, expires, workerRuns, lookAtLetter("2"),

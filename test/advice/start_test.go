@@ -3,6 +3,7 @@ package advice_test
 import (
 	"cmp"
 	"html"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -121,7 +122,8 @@ func TestStarted_ToolsIgnoreTheFormatAndKey(t *testing.T) {
 	// An early cancel needs an event's full key, so for CloudEvents the advice is a discard.
 	givenUp := event(func(o *operator) {
 		o.read()
-		_, last, _ := strings.Cut(o.lines[len(o.lines)-1], ": taskctl ")
+		lines := slices.DeleteFunc(o.lines, func(line string) bool { return strings.Contains(line, "taskctl mark-done") })
+		_, last, _ := strings.Cut(lines[len(lines)-1], ": taskctl ")
 		o.mustRun("taskctl " + last)
 	})
 	stories := map[string]story{

@@ -10,6 +10,10 @@ func TestKeep_RemembersTheKeysOfTheRelease(t *testing.T) {
 	begin(t, last)
 	s := newSystem(t)
 	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
+	for _, check := range []string{"servicebus.auth", "servicebus.token-expiry", "cosmos.date-skew"} { // the processes' clocks do not jump
+		_, err := s.emulator.Ask(t.Context(), "PUT", "/control/switches/"+check, `{"off":true}`)
+		must(t, err)
+	}
 	s.taskctl(last, "setup")
 	work := func(v version) (kill func()) {
 		return s.spawn(v.bin("worker"), "-queue=jobs", "-format=json", "-key=.body.name", "-handlers="+tempFile(t, "handlers.yaml", s.handlers))

@@ -4,7 +4,7 @@ package mutation
 var valueMutants = []mutant{
 	{
 		"C34", "a wait does not extend the values", "core/claim/attachments.go",
-		`>= needed {`, `>= ValueSlack {`,
+		`needed := next.retention() - ValueSlack`, `needed := ValueSlack`,
 		"core/claim.TestValue_OutlastsAWait",
 	},
 	{

@@ -77,6 +77,9 @@ func TestMarker_IsUnderstoodByEveryReader(t *testing.T) {
 		if s.send(other); !slices.Equal(s.letters(), []string{message.IdempotencyKeyReused}) {
 			t.Errorf("another payload has left the dead letters %q", s.letters())
 		}
+		if s.discard(o); len(s.letters()) > 0 {
+			t.Error("the key does not select the dead letter")
+		}
 		if _, err := s.Start(ctx, oneeffect.Start{Key: o.Key, Type: "order", Payload: other}); !errors.Is(err, oneeffect.ErrStartRejected) {
 			t.Errorf("a start with another payload: %v", err)
 		}
@@ -239,6 +242,20 @@ func TestKeep_ExtendsClaimsThatWouldExpire(t *testing.T) {
 		s.send(all...)
 		s.expectEffects(effects)
 		s.expectItems("STARTSWITH(c.id, '~value:')", 1)
+	})
+}
+
+// A cancel or discard before the first sweep must not give a claim of 0.8.0 its long time to live as its -keep (claim/C48).
+func TestKeep_AppliesToWhatAnOperatorHasEndedBeforeItsExtension(t *testing.T) {
+	withShop(t, oneeffect.Config{}, func(s *shop) {
+		family := order{Key: person, Course: splits, Large: true}
+		s.send(orderOf(waits), family)
+		time.Sleep(moment)
+		s.storeAsRelease()
+		s.Must(s.Cancel(s.Context(), orderOf(waits).ref()))
+		s.discard(family)
+		s.sweepAfter(keep + time.Hour)
+		s.expectItems(markers, 4)
 	})
 }
 

@@ -51,7 +51,7 @@ func (c *Claim) retention() time.Duration { return time.Duration(c.TTL) * time.S
 
 // valueRetention returns the life of a new value. On an existing queue the claim may last, so Manager.Upkeep deletes it.
 func (c *Claim) valueRetention() time.Duration {
-	if c.Origin != nil {
+	if c.Keep > 0 {
 		return MaxTTL * time.Second
 	}
 	return c.retention()
@@ -89,7 +89,7 @@ func extendValues(ctx context.Context, record Record, next *Claim) error {
 		next.LongAttachments = true
 	}
 	needed := next.retention() - ValueSlack
-	if next.Origin != nil && len(values) > 0 {
+	if next.Keep > 0 && len(values) > 0 {
 		next.LongAttachments, needed = true, next.valueRetention()/2
 	}
 	for _, v := range values {

@@ -110,7 +110,7 @@ func (c *Claim) NewChild(index int, child handler.Child, of Parent, p Policy) (C
 		ID: id, Parent: &of, TaskType: child.Type, Fingerprint: fingerprint, Digits: message.Digits(child.Payload),
 		Origin: &Origin{Consumer: c.Origin.Consumer, Type: child.Type, Key: ChildKey(c.ID, number, child.Name), MessageID: id, TypeFrom: true},
 		// With the fence 0, a worker would take the claim for a lost one that a signal has recreated.
-		Status: StatusInProgress, Run: 1, Fence: 1, Released: true, TTL: p.familyTTL(), Version: 1,
+		Status: StatusInProgress, Run: 1, Fence: 1, Released: true, TTL: p.familyTTL(), Keep: p.ttl(), Version: 1,
 		Waiting: &Waiting{Reason: WaitQueued, Description: "its parent has created it, and no worker has started it", Fence: 1},
 		Journal: journal.Journal{Inherited: c.keysOfChild(number)},
 	}, err

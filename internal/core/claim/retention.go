@@ -43,8 +43,7 @@ func (c *Claim) hasDependants() bool {
 	return c.Parent != nil || c.Children.Total > 0 || c.LongAttachments
 }
 
-// keep returns how long the task's data stays. A claim that no worker has given its -keep has only its time to live.
-func (c *Claim) keep() time.Duration { return time.Duration(cmp.Or(c.Keep, c.TTL)) * time.Second }
+func (c *Claim) keep() time.Duration { return time.Duration(c.Keep) * time.Second }
 
 func (c *Claim) forget() time.Duration { return time.Duration(c.Forget) * time.Second }
 
@@ -79,7 +78,7 @@ func (m *Manager) remembered(s *Stored) *Stored {
 // MaxTTL. If it has finished, notBefore says when a worker must look at it, because that field is indexed.
 func (d *Document) SetLifetime(now time.Time) {
 	c := (*Claim)(&d.plainClaim)
-	if !c.lasts() {
+	if !c.lasts() || c.Keep == 0 && !c.Expired() { // an operator's tool leaves a claim of 0.8.0 to its workers (C48)
 		return
 	}
 	keep, since := c.keep(), now

@@ -42,7 +42,9 @@ func Upkeep(s Stored, p Policy) (Chore, Stored) {
 	}
 	current := s.Lasting
 	if c.Keep == 0 && !c.Expired() {
-		c.Keep = p.ttl()
+		if c.Keep, current = p.ttl(), false; c.Keep == 0 {
+			return ChoreNone, s
+		}
 	}
 	if forget := seconds(p.Forget); forget > 0 && c.Parent == nil && (c.Forget == 0 || c.Forget > forget) {
 		c.Forget, current = forget, false

@@ -38,6 +38,7 @@ type Worker struct {
 	Subscription string `json:"subscription,omitzero"`
 	RetryQueue   string `json:"retryQueue,omitzero"`
 	FinishOnly   bool   `json:"finishOnly,omitzero"`
+	Remembers    bool   `json:"remembers,omitzero"`
 	EventsTopic  string `json:"eventsTopic,omitzero"`
 	Format       string `json:"format"`
 	Consumer     string `json:"consumer,omitzero"`

@@ -149,7 +149,7 @@ func TestSchedules_WarnOfAnUnfinishedTaskOfARenamedSchedule(t *testing.T) {
 
 func TestStart_RejectsAScheduledTimeWhoseClaimCouldExpireFirst(t *testing.T) {
 	inShop(t, func(s *shop) {
-		s.startWorker(everyFiveMinutes(0, message.MissedAll))
+		s.startWorker(everyFiveMinutes(0, message.MissedAll), func(c *workersvc.Config) { c.Forget = 720 * time.Hour })
 		s.expect("start ship@2000-01-22T00:05:00Z ship", command.ExitFailed, "21 days & 2000-01-01T00:05:00Z")
 		s.expectCalls(0)
 		s.expect("start ship@2000-01-22T00:00:00Z ship --wait", command.ExitOK, "COMPLETED")

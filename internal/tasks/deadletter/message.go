@@ -26,7 +26,7 @@ type Message struct {
 	Unidentified bool   // the message may have a claim that could not be found
 	Inherited    bool   // Unidentified, and a consumer that writes no claims may have applied it (deadletter/O10)
 
-	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim
+	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim; a marker has no key either
 	Unclaimed               Unclaimed
 	Resend                  Resend
 
@@ -104,7 +104,7 @@ func (m Message) Type() string {
 
 // Key returns the message's key, or "" if it is unknown.
 func (m Message) Key() string {
-	if m.Claim != nil && m.Claim.Origin != nil {
+	if m.Claim != nil && m.Claim.Origin != nil && !m.Claim.Expired() {
 		return m.Claim.Origin.Key
 	}
 	key, _ := m.Properties[delivery.PropertyKey].(string)

@@ -221,7 +221,7 @@ func (o *Source) stopOne(ctx context.Context, task *claim.Claim, r claim.StopReq
 	if err == nil {
 		c, wrote, err = manager.MakeFinal(ctx, c, r.Cancellation)
 	}
-	name := TaskName(task.Origin.Key, task.Origin.Type)
+	name := TaskName(cmp.Or(task.Origin.Key, task.ID), task.Origin.Type)
 	refuse := func(why error) error {
 		e := cannotCancel(name, why)
 		e.IDs = []string{task.ID}

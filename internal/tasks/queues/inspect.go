@@ -136,6 +136,9 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 			m.Unclaimed = in.Registered.derive(ctx, dead, in.Consumer).unclaimed
 			m.Unclaimed.Absent = absent
 		}
+		if stored != nil && stored.Claim.Expired() {
+			m.DerivedKey = in.Registered.derive(ctx, dead, in.Consumer).key
+		}
 		if stored != nil && stored.Claim.RepairedIn() > 0 {
 			m.HasRepairedPayload = hasPayloadOf(dead, &stored.Claim)
 			m.HasReplacedPayload = !m.HasRepairedPayload && decoder.HasPayload(dead, stored.Claim.Replaced)

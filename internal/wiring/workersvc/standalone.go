@@ -48,7 +48,7 @@ func (c *Standalone) register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
 	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
 	flags.StringVar(&c.RetryQueue, "retry-queue", c.RetryQueue, "standalone mode: this consumer's own queue for scheduled retries, timers and children; it also gets replays and signals' wake-ups if the source is a subscription or a worker has -finish-only (default: the source queue; a subscription retries in place)")
-	flags.DurationVar(&c.Forget, "forget", c.Forget, "standalone mode: time after a task has completed or was cancelled at which its key is forgotten, so that a message with that key runs again; at least -keep (default: never)")
+	flags.DurationVar(&c.Forget, "forget", c.Forget, "standalone mode: time after a task has completed or was cancelled at which its key is forgotten, so that a message with that key runs again; at least -keep, as in 2160h (default: a key is remembered for good)")
 	flags.BoolVar(&c.FinishOnly, "finish-only", c.FinishOnly, "standalone mode: receive only from -retry-queue, so that the tasks already received finish and new messages stay on the source, as before a rollback; the source must not require sessions")
 }
 
