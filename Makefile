@@ -104,8 +104,8 @@ flakes: ## repeat every test under CPU load, for hours (PKG=./... RUN=regexp COU
 	@go build -o bin/ ./test/flakes
 	@$(LESS_GC) bin/flakes -pkg='$(or $(PKG),./...)' -run='$(or $(value RUN),.)' -count=$(or $(COUNT),0) -for=$(or $(MINUTES),0)m
 
-compat: build ## test the data of every release, and the rolling upgrade, interfaces and examples of the last (RELEASES=last or older)
-	@go test -c -o bin/compat.test ./test/compat && cd test/compat && ../../bin/compat.test -compat -releases=$(or $(RELEASES),all) -test.parallel=6 -test.timeout=15m
+compat: build ## test the data of every release, and the rolling upgrade, interfaces and examples of the last (RELEASES=last or older; SHORT=1: no long tests)
+	@go test -c -o bin/compat.test ./test/compat && cd test/compat && ../../bin/compat.test -compat -releases=$(or $(RELEASES),all) $(if $(SHORT),-test.short) -test.parallel=6 -test.timeout=15m
 
 # The binary runs directly, so that make waits for its clean-up after Ctrl-C.
 test-live: ## run the scenario table on a real namespace and account (ONLY=regexp LIMIT=90s LANES=8; see docs/internals/verification.md)

@@ -139,8 +139,12 @@ func TestExamples_ReleasedProgramsPassTheirTests(t *testing.T) {
 			packages = append(packages, "./"+path.Dir(file))
 		}
 	}
+	args := []string{"test", "-vet=off", releasedExamples(t)}
+	if testing.Short() { // make check-all runs the long ones, as it does for the current examples
+		args = append(args, "-skip="+strings.TrimSpace(current.run(t, current.path(".ci/long"), "skip")))
+	}
 	if len(packages) > 0 {
-		current.run(t, "go", append([]string{"test", "-vet=off", releasedExamples(t)}, slices.Compact(packages)...)...)
+		current.run(t, "go", append(args, slices.Compact(packages)...)...)
 	}
 }
 
