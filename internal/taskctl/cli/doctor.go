@@ -188,6 +188,7 @@ func (a *app) doctorDeployment(ctx context.Context) error {
 	if len(observed.Differences) == 0 {
 		d.addFormat(ctx, db)
 	}
+	d.addOverdueData(ctx, db)
 	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
 	fleet := a.Survey(ctx).Fleet
 	d.findings = append(d.findings, stallWarnings(fleet)...)

@@ -118,6 +118,9 @@ func (t *target) markDone(ctx context.Context, given decoder.Options, r queues.M
 	if tasks.IsFinal(err) {
 		return command.Failed(errors.New(plain(err.Error())), "nothing was marked: check the keys and --message-type against taskctl peek; pass --message-type '' for messages without a type")
 	}
+	if marks.Existing > 0 {
+		fmt.Fprintf(a.Stderr, "warning: %d of the keys already have a finished task or a mark: read each with taskctl get before you do its work by hand\n", marks.Existing)
+	}
 	if err := cmp.Or(t.explain(err), t.printMarks(marks, op.ConsumerName(), r.Keys)); err != nil || marks.Unfinished == 0 {
 		return err
 	}

@@ -38,3 +38,18 @@ func TestMarker_ShowsTheStatusAndEffectOfAnExpiredTask(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctor_WarnsOfOverdueData(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, nil, "")
+	s.setUp(t)
+	c := claim.Claim{ID: "retired", Status: claim.StatusCompleted, Result: &claim.Result{}, Origin: &claim.Origin{Consumer: "old", Key: "7"}, Keep: 1, Version: 1}
+	c.HolderWrite.At = time.Now().Add(-3 * time.Hour)
+	_, err := s.OpenCosmos("worker").Claims().Record(c.ID).Create(t.Context(), c)
+	s.Must(err)
+	for _, flags := range [][]string{nil, {"--standalone", "--queue=tasks"}} {
+		if got := taskctl(t, s.env, append([]string{"doctor"}, flags...)...); !got.names("-keep & warning & retired") {
+			t.Errorf("doctor %q: got %+v", flags, got)
+		}
+	}
+}
