@@ -18,7 +18,7 @@ import (
 
 // storeLabelled stores a claim of the consumer "in", or of another if its key starts with "foreign".
 func (r *renewals) storeLabelled(db *cosmos.Database, key, taskType string, status claim.Status, labels map[string]string) {
-	c := claim.Claim{ID: "id-" + key, TaskType: taskType, Status: status, Run: 1, Fence: 1, TTL: 86400, Version: 1, Labels: labels, Origin: &claim.Origin{Consumer: "in", Key: key}}
+	c := claim.Claim{ID: "id-" + key, TaskType: taskType, Status: status, Run: 1, Fence: 1, TTL: 86400, Keep: 30 * 86400, Version: 1, Labels: labels, Origin: &claim.Origin{Consumer: "in", Key: key}}
 	if strings.HasPrefix(key, "foreign") {
 		c.Origin.Consumer = "other"
 	}

@@ -33,7 +33,7 @@ const (
 func (c *console) putEnded(consumer, key, taskType string, status claim.Status) {
 	id := decoder.ClaimID(consumer, "", key)
 	_, err := c.conns.Cosmos.Claims().Record(id).Create(c.Context(), claim.Claim{
-		ID: id, Status: status, TaskType: taskType, Run: 1, Fence: 1, TTL: 7 * 86400, Version: 1, Origin: &claim.Origin{Consumer: consumer, Key: key},
+		ID: id, Status: status, TaskType: taskType, Run: 1, Fence: 1, TTL: 7 * 86400, Keep: 30 * 86400, Version: 1, Origin: &claim.Origin{Consumer: consumer, Key: key},
 	})
 	c.Must(err)
 }

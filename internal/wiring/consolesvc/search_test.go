@@ -30,7 +30,7 @@ func (c *console) putLabelled(key, account string, status claim.Status) {
 func (c *console) putWithLabels(key string, status claim.Status, labels map[string]string) {
 	id := decoder.ClaimID("orders", "", key)
 	_, err := c.conns.Cosmos.Claims().Record(id).Create(c.Context(), claim.Claim{
-		ID: id, Status: status, TaskType: "ship", Run: 1, Fence: 1, TTL: 30 * 86400, Version: 1, Released: true,
+		ID: id, Status: status, TaskType: "ship", Run: 1, Fence: 1, TTL: 30 * 86400, Keep: 30 * 86400, Version: 1, Released: true,
 		Origin: &claim.Origin{Consumer: "orders", Key: key}, Labels: labels,
 	})
 	c.Must(err)

@@ -3,13 +3,17 @@ package devtool
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"regexp"
 	"slices"
 	"testing"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"oneeffect/emulator/control"
+	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/azure/cosmos"
 )
 
@@ -21,18 +25,23 @@ func TestDev_WaitsForTheUpgradeOfItsData(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	data := "-data=" + t.TempDir()
-	env, stop := startDev(t, data)
-	key, err := azcosmos.NewKeyCredential(env.Get("COSMOS_KEY"))
+	folder := t.TempDir()
+	data := "-data=" + folder
+	_, stop := startDev(t, data)
+	stop() // first, because a service that has not read the format yet would exit
+	account, err := emulator.Open(control.New(), emulator.Options{}, folder)
 	must(err)
-	client, err := azcosmos.NewClientWithKey(env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"), key, nil)
+	key, err := azcosmos.NewKeyCredential(emulator.EmulatorKey)
+	must(err)
+	transport := account.Transport()
+	defer transport.Close()
+	client, err := azcosmos.NewClientWithKey("http://localhost:8081", key, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: transport}})
 	must(err)
 	defer client.Close()
 	claims, err := client.NewContainer(cosmos.DefaultDatabase, "claims")
 	must(err)
 	_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6,"ttl":-1}`), nil)
-	must(err)
-	stop()
+	must(errors.Join(err, account.Close()))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
