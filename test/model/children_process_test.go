@@ -125,6 +125,9 @@ type familyRecord struct {
 
 func (p *familyProcess) Record(id string) claim.Record { return familyRecord{nil, p, p.relativeOf(id)} }
 
+// ExpireAttachments has nothing to do, because no task of this model has any. A takeover cannot know that.
+func (familyRecord) ExpireAttachments(context.Context, *claim.Claim, time.Duration) error { return nil }
+
 func (p *familyProcess) relativeOf(id string) relative {
 	p.mu.Lock()
 	defer p.mu.Unlock()

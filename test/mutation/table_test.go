@@ -23,8 +23,8 @@ var workerMutants = []mutant{
 		"core/claim.TestManager_CompletedClaimNeverChanges",
 	},
 	{
-		"C2", "a completed claim is renewed", "core/claim/write.go",
-		`if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {`, `if l.ctx.Err() != nil {`,
+		"C2", "a completed claim is renewed", "core/claim/claim.go",
+		`held() bool { return c.Status == StatusInProgress && !c.Released }`, `held() bool { return !c.Released }`,
 		"core/claim.TestLease_FinishedClaimIsNotRenewed",
 	},
 	{

@@ -45,7 +45,7 @@ func (l *Lease) write(ctx context.Context, change func(*Claim)) error {
 // endWrite lets the next write start, and schedules the next renewal. Every successful write renews the lease,
 // so the renewal is due one period after that write. A finished claim or an expired lease is not renewed.
 func (l *Lease) endWrite() {
-	if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {
+	if !l.claim.held() || l.ctx.Err() != nil {
 		l.renewal.Stop()
 	} else {
 		l.renewal.Reset(max(l.period()-l.elapsed(l.renewedAt), l.period()/8))

@@ -54,7 +54,8 @@ func (f *keyFilter) mayMatch(ctx context.Context, d delivery.Dead) bool {
 	if derived.taskType == "" || derived.key == "" && named == "" { // only its claim can tell
 		return true
 	}
-	return f.hasKey(derived.key) || slices.ContainsFunc(append(derived.reachable(), derived.earlier...), func(id string) bool { return f.ids[id] }) ||
+	present := decoder.ClaimID(f.consumer, derived.messageType, derived.key) // derived.id is empty for a timer or a replay
+	return f.hasKey(derived.key) || slices.ContainsFunc(slices.Concat([]string{present}, derived.reachable(), derived.earlier), func(id string) bool { return f.ids[id] }) ||
 		slices.ContainsFunc(f.keys, func(key string) bool { return named == decoder.ClaimID(f.consumer, derived.messageType, key) })
 }
 
