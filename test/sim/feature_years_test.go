@@ -123,6 +123,7 @@ func (s *simulation) excludeLaterCalls() func() {
 // sendAgain sends a task's message again, and returns a function that reports whether a worker has settled it.
 func (s *simulation) sendAgain(task string) (settled func() bool) {
 	m, from := s.plan.message(task, s.plan.payload(task)), s.hub.Last()
+	m.TimeToLive = nil // a message that expires in the queue reaches no worker
 	s.insist("resending "+task, func() bool { return s.tryProduce(s.plan.sourceName(), m) })
 	return func() bool {
 		return slices.ContainsFunc(s.hub.Events(from), func(e control.Event) bool {
