@@ -95,8 +95,8 @@ func TestMarker_IsUnderstoodByEveryReader(t *testing.T) {
 			t.Errorf("the cancel returns %v", err)
 		}
 		s.Must(s.Erase(ctx, ref))
-		for listed := range s.List(ctx, oneeffect.TaskFilter{}) {
-			t.Errorf("the list has %+v", listed)
+		for listed, err := range s.List(ctx, oneeffect.TaskFilter{}) {
+			t.Errorf("the list has %+v, %v", listed, err)
 		}
 		s.operate(func(source *queues.Source) error {
 			ended, err := source.Records.Endings(ctx, "orders", time.Hour)
