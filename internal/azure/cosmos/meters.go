@@ -59,9 +59,17 @@ func newMeters(o Options) (*meters, error) {
 	return m, errors.Join(errs[:]...)
 }
 
+type unmeasuredKey struct{}
+
+// Unmeasured returns a context whose operations record no metrics. It is for rare background work, because Azure Monitor
+// bills every series that such an operation adds.
+func Unmeasured(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unmeasuredKey{}, true)
+}
+
 // enabled reports whether operations are measured.
 func (m *meters) enabled(ctx context.Context) bool {
-	return m.duration.Enabled(ctx) || m.charge.Enabled(ctx)
+	return (m.duration.Enabled(ctx) || m.charge.Enabled(ctx)) && ctx.Value(unmeasuredKey{}) == nil
 }
 
 // measure records a finished operation.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/sweeper"
 )
@@ -50,7 +51,7 @@ func (s *Service) sweep(ctx context.Context) (stop func()) {
 		Process: s.cfg.ID, Timeout: operatorTimeout, Log: s.deps.Log,
 	}
 	var running sync.WaitGroup
-	running.Go(func() { sweeps.Run(ctx) })
+	running.Go(func() { sweeps.Run(cosmos.Unmeasured(ctx)) })
 	return func() {
 		cancel()
 		running.Wait()
