@@ -28,6 +28,7 @@ type Worker struct {
 	calls                                *httpcall.Client
 	warnings                             requestWarnings
 	startWarnings                        sync.Map     // the handlers for which Start has logged a warning
+	checkedStarts                        sync.Map     // see workersvc.NewTasks
 	client                               *http.Client // its Transport is Worker.calls
 	handlers                             []*registration
 	projections                          []decoder.Projection
@@ -120,7 +121,7 @@ func (w *Worker) tasks() workersvc.Tasks {
 	if service := w.running.Load(); service != nil {
 		return service.Tasks()
 	}
-	return workersvc.NewTasks(w.serviceConfig(), w.cfg.baseDeps())
+	return workersvc.NewTasks(w.serviceConfig(), w.cfg.baseDeps(), &w.checkedStarts)
 }
 
 // ShareMetrics makes [Worker.Run] set its meter provider as OpenTelemetry's global one. The metrics

@@ -95,8 +95,11 @@ func (all tree) of(p promise) []carrier {
 	if p.pkg == "internal/core/exclusive" || p.pkg == "internal/core/schedule" { // only a whole worker shows some of their invariants
 		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/library "+p.number], all.carriers["test/model "+p.number])
 	}
-	if p.pkg == "internal/core/claim" { // the invariants of -keep need a whole worker
-		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/retention "+p.number])
+	if p.pkg == "internal/core/claim" { // the invariants of -keep and of a restore need a whole worker
+		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/retention "+p.number], all.carriers["test/identity "+p.number])
+	}
+	if deployed := all.carriers["test/identity "+p.number]; deployed != nil && (p.pkg == "internal/core/worker" || p.pkg == "internal/fleet/registry") {
+		return deployed
 	}
 	if p.pkg == "internal/azure/servicebus" { // package safesdk implements some of its invariants
 		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers[p.pkg+"/safesdk "+p.number])

@@ -123,7 +123,7 @@ func TestExclusive_WaiterNamesItsHolderAndIsNeverOverdue(t *testing.T) {
 
 func TestExclusive_HolderOfAnotherConsumerIsFound(t *testing.T) {
 	playing(t, blocked()[:5], func(o *operator) {
-		o.queue = "retries"
+		o.queue, o.configure = "retries", func(c *oneeffect.Config) { c.Consumer = "retries" }
 		o.startWorker()
 		o.sendTo(o.queue, &azservicebus.Message{Subject: &taskTypes[0], Body: []byte(`{"order":"8","to":"home"}`)})
 		time.Sleep(2 * moment)

@@ -122,6 +122,7 @@ func (w *world) startWorker() {
 	if w.configure != nil {
 		w.configure(&cfg)
 	}
+	w.Deploying(cfg.Queue, string(cfg.Format), cfg.Key, cfg.TypeFrom)
 	worker := oneeffect.NewWorker(cfg)
 	for level, program := range w.programs {
 		options := w.options

@@ -86,6 +86,7 @@ func withHotel(t *testing.T, source string, test func(*hotel)) {
 }
 
 func (h *hotel) start() {
+	h.Deploying(h.cfg.Consumer, string(h.cfg.Format), h.cfg.Key, h.cfg.TypeFrom)
 	h.worker = oneeffect.NewWorker(h.cfg)
 	oneeffect.HandleWorkflow(h.worker, "stay", h.book)
 	h.stop = h.Go(h.worker.Run)

@@ -61,6 +61,7 @@ func (u *topUps) start(configure func(*oneeffect.Config)) (stop func()) {
 		cfg.Queue, cfg.Topic, cfg.Subscription = "", "topic", "s"
 	}
 	configure(&cfg)
+	u.Deploying(u.source, "json", cfg.Key, cfg.TypeFrom)
 	w := oneeffect.NewWorker(cfg)
 	if u.projects {
 		balances := oneeffect.Projection[topUp]{

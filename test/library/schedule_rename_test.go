@@ -34,7 +34,7 @@ func (o *office) deploy(at string, v version) (stop func()) {
 	o.until(at)
 	w := o.bare(fmt.Sprint("worker-", o.Hub.Last()), func(c *oneeffect.Config) {
 		if v.queue != "" {
-			c.Queue = v.queue
+			c.Queue, c.Consumer = v.queue, v.queue
 		}
 	})
 	for name := range strings.FieldsSeq(v.names) {

@@ -85,6 +85,7 @@ func (r *renewals) deploy(taskType, typeFrom string) *oneeffect.Worker {
 	if r.stop != nil {
 		r.stop()
 	}
+	r.Deploying(r.queue, "json", ".messageId", typeFrom)
 	w := r.newWorker(taskType, typeFrom)
 	oneeffect.HandleWorkflow(w, "t", r.workflow)
 	r.stop = r.Go(w.Run)

@@ -55,6 +55,12 @@ func (o *office) bare(id string, changes ...func(*oneeffect.Config)) *oneeffect.
 	return oneeffect.NewWorker(cfg)
 }
 
+// allowUntyped lets the queue's workers get -type-from none, whatever tasks are open.
+func (o *office) allowUntyped() {
+	o.Deploying("in", "json", ".messageId", "")
+	o.Deploying("in", "json", ".messageId", "none")
+}
+
 func (o *office) record(call string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -70,6 +70,7 @@ func TestStart_FindsAFormerTaskOfANewlyRecordedType(t *testing.T) {
 		o.wait(api, o.start(api, oneeffect.Start{Type: "ship", MessageType: "Gift", Key: "1", Payload: "a"}))
 		o.produce(&azservicebus.Message{MessageID: new("2"), Subject: new("OrderPlaced"), Body: []byte(`"b"`)})
 		stop()
+		o.allowUntyped()
 		o.work("after", func(c *oneeffect.Config) { c.Type, c.TypeFrom = "ship", decoder.NoType })
 		o.start(api, shipment("2", "b"))
 		o.start(api, oneeffect.Start{Type: "ship", MessageType: "Gift", Key: "1", Payload: "a"})

@@ -276,6 +276,7 @@ func TestStart_FindsATaskFromBeforeTypeFrom(t *testing.T) {
 		o.produce(&azservicebus.Message{MessageID: new("done"), Subject: new("ship"), Body: []byte(`"done"`)})
 		stop()
 		o.start(api, shipment("queued", "queued"))
+		o.allowUntyped()
 		o.work("after", func(c *oneeffect.Config) { c.Type, c.TypeFrom = "ship", decoder.NoType })
 		o.pass(20 * time.Minute)
 		for _, key := range []string{"done", "queued", "lost"} {

@@ -135,6 +135,7 @@ func TestWait_ReadsOtherIDsOnlyIfThePresentOneHasNoClaim(t *testing.T) {
 		former := o.wait(w, o.start(w, oneeffect.Start{Type: "ship", Key: "1", MessageType: "ByPhone", Payload: "a"}))
 		stop()
 		o.configure = func(c *oneeffect.Config) { c.Type, c.TypeFrom = "ship", "none" }
+		o.allowUntyped()
 		w, _ = o.work("second")
 		if info := o.wait(o.bare("api"), oneeffect.Ref{Key: "1"}); info.ID != former.ID {
 			o.t.Errorf("got %+v, want the task from before -type-from", info)

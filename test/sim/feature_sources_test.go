@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/azure/servicebus"
 	"oneeffect/internal/azure/servicebus/amqpfilter"
 	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/internal/tasks/queues"
@@ -69,12 +70,20 @@ func init() {
 	register(feature{
 		name: adoptsTypeFrom, chance: 0.25, requires: onQueue, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{adoptsTypeFrom},
 		generate: func(c *choice) { c.add(step{At: c.time(time.Minute, 10*time.Minute), Kind: adoptsTypeFrom}) },
-		actions:  map[string]func(*simulation, step){adoptsTypeFrom: (*simulation).adoptTypeFrom},
+		actions:  map[string]func(*simulation, step){adoptsTypeFrom: inBackground((*simulation).adoptTypeFrom)},
 	})
 }
 
+// typeOfTwins cuts the Subject at "!", so that all twinSubjects, such as "twin!" and "twin!!", give the same type.
+const typeOfTwins = `(.subject | split("!")[0]) + "/"`
+
+// adoptTypeFrom leaves the tasks open, as a team could with release 0.8.0. It does nothing if a fault prevents the acceptance.
 func (s *simulation) adoptTypeFrom(st step) {
-	s.adoptTypeFromIn(s.workerSlots(), stateOf[typeFrom](s), st)
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	if fixture.AllowFlags(ctx, s.db, message.Tasks, registry.Reading{Format: s.plan.format(), Key: foreignFormats[s.plan.format()], TypeFrom: typeOfTwins}) == nil {
+		s.adoptTypeFromIn(s.workerSlots(), stateOf[typeFrom](s), st)
+	}
 }
 
 // adoptTypeFromIn restarts the named workers with -type-from. It kills them all first, because workers with and
@@ -104,8 +113,7 @@ func (s *simulation) consumeSource(w *workerSetup) {
 		}
 	}
 	if stateOf[typeFrom](s).adopted.Load() {
-		// Cut the Subject at "!", so that all twinSubjects, such as "twin!" and "twin!!", give the same type.
-		c.TypeFrom = `(.subject | split("!")[0]) + "/"`
+		c.TypeFrom = typeOfTwins
 	}
 }
 

@@ -69,6 +69,7 @@ func (a *approvals) worker(id string, flags ...string) (stop func()) {
 	args = append(args, "-probes=", "-handlers=", "-pause-poll=10m", "-format=json", "-key=.body.for", "-queue", s.Queue, "-topic", s.Topic, "-subscription", s.Subscription, "-retry-queue", s.RetryQueue)
 	cfg, err := workersvc.Parse(append(args, flags...), env, io.Discard)
 	a.Must(err)
+	a.Deploying(s.Consumer(), cfg.Format, cfg.Key, cfg.TypeFrom)
 	cfg.Handlers = []*handler.Handler{{Type: "order", StepTimeout: time.Second, Workflow: a.workflow}}
 	return a.run(workersvc.New(cfg, deps))
 }

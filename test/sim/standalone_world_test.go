@@ -69,6 +69,7 @@ func (w *world) standaloneWorker(id string, s decoder.Source, flags ...string) (
 		w.t.Fatal(err)
 	}
 	cfg.HandlersYAML = []byte(handlers)
+	w.Deploying(s.Consumer(), cfg.Format, cfg.Key, cfg.TypeFrom)
 	service, err := workersvc.New(cfg, deps)
 	return service, w.run(service, err)
 }

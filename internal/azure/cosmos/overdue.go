@@ -90,9 +90,19 @@ func (f Finder) Unfinished(ctx context.Context, consumer, key string) (claim.Can
 // HasClaims reports whether it finds any claim of the consumer. The search is limited, so false does not prove
 // that none exists.
 func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
-	ages := slices.Concat([]time.Duration{0}, lateAges)
-	found, err := f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", "", ages, 1})
+	found, err := f.anyClaim(ctx, consumer)
 	return len(found.Claims) > 0, err
+}
+
+// LacksClaims reports whether the consumer certainly has no claim, marker or mark.
+func (f Finder) LacksClaims(ctx context.Context, consumer string) (bool, error) {
+	found, err := f.anyClaim(ctx, consumer)
+	return len(found.Claims) == 0 && found.Unsearched.IsZero() && err == nil, err
+}
+
+func (f Finder) anyClaim(ctx context.Context, consumer string) (claim.Candidates, error) {
+	ages := slices.Concat([]time.Duration{0}, lateAges)
+	return f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", "", ages, 1})
 }
 
 // claimSearch is a query for claims that runs once per range of ages, where a claim's age is the time since its

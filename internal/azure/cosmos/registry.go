@@ -91,8 +91,6 @@ type Registrar struct {
 	last   registry.Entry
 	joined bool          // this worker's entry has been added to the stored registrations
 	skew   time.Duration // the clock of Cosmos DB minus the local one
-
-	namespaces []string
 }
 
 // Registrar returns a Registrar, which records a worker and its configuration in Cosmos DB.
@@ -124,14 +122,6 @@ func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 // include this result.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }
 
-// Namespaces returns the Service Bus namespaces of all registered workers that share this worker's consumer
-// name, as of this Registrar's last write.
-func (r *Registrar) Namespaces() []string { return r.namespaces }
-
-func (r *Registrar) noteNamespaces(record registry.Record) {
-	r.namespaces = record.Fleet(r.last.Worker.LastSeen).Namespaces(r.last.Setup.Consumer)
-}
-
 // Stop records that the worker has stopped receiving. It may still be draining.
 func (r *Registrar) Stop(ctx context.Context) error {
 	if r.last.Worker.Stopped = true; !r.joined {
@@ -156,7 +146,6 @@ func (r *Registrar) join(ctx context.Context) error {
 	r.setClock(stored.at)
 	r.last.Since = stored.Since(r.last)
 	record := stored.With(r.entry())
-	r.noteNamespaces(record)
 	document, err := encode(workersItem{ID: workersID, Record: record, TTL: int32(registry.Retention / time.Second)})
 	if err != nil {
 		return err
@@ -180,12 +169,7 @@ func (r *Registrar) patch(ctx context.Context) error {
 		return p.err
 	}
 	return r.write(ctx, false, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		// The patched item in the response shows which workers have registered in the meantime. That saves a read.
-		response, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(workersID), workersID, p.PatchOperations, &azcosmos.ItemOptions{EnableContentResponseOnWrite: e.Setup.Namespace != ""})
-		var record registry.Record
-		if err == nil && json.Unmarshal(response.Value, &record) == nil {
-			r.noteNamespaces(record)
-		}
+		_, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(workersID), workersID, p.PatchOperations, nil)
 		return err
 	})
 }

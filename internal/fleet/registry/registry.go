@@ -4,6 +4,15 @@
 // All registrations share one item, so each write is charged for the size of them all: about 300 bytes per live
 // worker, and up to 16 KiB of superseded configurations. Cosmos DB cannot limit a role to that item, so a
 // process that registers needs write access to the whole claims container.
+//
+// A registration expires. A consumer's Identity does not, and has an item of its own.
+//
+//	I1  A worker with handlers does not register, receive or start a task until it has read its consumer's identity. It
+//	    exits if its account, its namespace or a handler's -format, -key or -type-from differs. Those flags change freely
+//	    only while the consumer has no claim, schedule or live worker. The first worker of a default consumer exits if
+//	    a consumer outside its process has one of its handlers.
+//	I2  Flags that give messages new ids are accepted only while no task of their handlers is open, and no worker with
+//	    the old flags is live. A -type-from is removed only if the handler may already run without it.
 package registry
 
 import (

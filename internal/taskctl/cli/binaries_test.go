@@ -182,6 +182,7 @@ var testedElsewhere = map[string]string{
 	"taskctl smoke":             "smoke_test.go",
 	"taskctl peek":              "../../../test/takeover",
 	"taskctl mark-done":         "../../../test/takeover",
+	"taskctl accept":            "../../../test/identity",
 	"taskctl preflight":         "preflight_test.go",
 }
 

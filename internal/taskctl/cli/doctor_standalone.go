@@ -44,6 +44,7 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 	}
 	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
 	for _, w := range sources {
+		d.addIdentity(ctx, a, db, w.Fleet, w.Entity())
 		d.addSchedules(ctx, db, w.Fleet, w.Entity())
 		d.addBlockedKeys(ctx, a, db, w.Fleet, w.Entity())
 	}

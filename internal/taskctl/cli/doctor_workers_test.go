@@ -88,3 +88,16 @@ func TestCommands_IgnoreAnotherNamespace(t *testing.T) {
 	s.expect(t, "smoke --queue orders", command.ExitFailed, "orders & live")
 	s.expect(t, "workers", command.ExitOK, "namespace & b.example")
 }
+
+func TestDoctor_ShowsWhyAWorkerWouldExit(t *testing.T) {
+	s := startExisting(t)
+	setup := registry.Setup{Queue: "orders", Format: "json", Key: ".body.id", Consumer: "orders", Types: []string{"ship"}}
+	s.register("w1", setup)
+	s.expectOnly(t, "doctor", command.ExitOK, "consumer orders & ship & .body.id", "would exit")
+	s.Must(s.OpenCosmos("w2").Finder().UpdateIdentity(t.Context(), "orders", "orders", func(id *registry.Identity, _ registry.Fleet) error {
+		setup.Namespace, setup.Key = "live.example", ".messageId"
+		id.Join(setup, "old.example")
+		return nil
+	}))
+	s.expect(t, "doctor", command.ExitOK, "old.example & --restored | live.example & --same-namespace | w1 & .messageId")
+}

@@ -91,9 +91,9 @@ func TestMarkDone_StopsAWorkerThatWouldOverlookTheMarks(t *testing.T) {
 			t.Errorf("got %v, want an error about %s", err, flag)
 		}
 	}
-	rejects("--type-from", func(c *workersvc.Config) { c.TypeFrom, c.Type = "", "ship" })
-	rejects("--key", func(c *workersvc.Config) { c.Key = ".messageId" })
-	rejects("--format", func(c *workersvc.Config) { c.Format = "raw" })
+	rejects("-type-from", func(c *workersvc.Config) { c.TypeFrom, c.Type = "", "ship" })
+	rejects("-key", func(c *workersvc.Config) { c.Key = ".messageId" })
+	rejects("-format", func(c *workersvc.Config) { c.Format = "raw" })
 
 	s.expectOnly(t, mark, command.ExitOK, "existing & 1", "earlier mark-done")
 	s.expect(t, mark+" --key=.payload.id", command.ExitOK, "existing & 1 | earlier mark-done & taskctl peek")
@@ -103,15 +103,16 @@ func TestMarkDone_StopsAWorkerThatWouldOverlookTheMarks(t *testing.T) {
 		t.Errorf("got %d calls, want that of the unmarked order", calls)
 	}
 
-	// Marks that a worker has confirmed, or that were made while it ran, do not bind its successor.
+	// Marks that a worker has confirmed, or that were made while it ran, do not bind its successor any further.
 	const registered = "mark-done --queue=orders --reason=old --message-type=ship "
 	s.expect(t, registered+"3", command.ExitOK, "marked & 1")
 	stop()
+	s.expect(t, "accept --queue=orders --key=.body.id --same-keys --reason=same", command.ExitOK, "accepted & ship")
 	startShipping(t, s, "w2", ship, func(c *workersvc.Config) { c.Queue, c.TypeFrom = "orders", ".body.type" })()
 
 	// After a rollback, the flags come from the stopped worker's registration.
 	s.expect(t, registered+"4", command.ExitOK, "marked & 1")
-	rejects("--type-from", func(c *workersvc.Config) { c.TypeFrom, c.Type = "none", "ship" })
+	rejects("-type-from", func(c *workersvc.Config) { c.TypeFrom, c.Type = "none", "ship" })
 }
 
 func TestMarkDone_LeavesATaskUnderAFormerID(t *testing.T) {

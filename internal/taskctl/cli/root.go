@@ -116,7 +116,7 @@ see "taskctl help connection" for any other.
 		{"Investigate:", []*cobra.Command{a.find(), a.get(), a.timeline(), a.list(), a.watch(), a.claims(), a.peek(), a.console()}},
 		{"Finish a failed or waiting task:", []*cobra.Command{a.deadLetters(), (&letters{target: target{app: a}}).resolve(), a.signal()}},
 		{"Start and stop work:", []*cobra.Command{a.submit(), a.start(), a.schedules(), a.cancel(), a.markDone(), a.erase(), a.pauseType(), a.resumeType(), a.types(), a.workers()}},
-		{"Set up and check:", []*cobra.Command{a.setup(), a.upgrade(), a.doctor(), a.smoke(), a.handlers(), a.preflight()}},
+		{"Set up and check:", []*cobra.Command{a.setup(), a.upgrade(), a.accept(), a.doctor(), a.smoke(), a.handlers(), a.preflight()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, c := range group.commands {

@@ -124,6 +124,7 @@ func TestSignal_FindsAFormerTaskByItsPresentType(t *testing.T) {
 	deploy := func(typeFrom string) func(*workersvc.Config) {
 		return func(c *workersvc.Config) {
 			c.Queue, c.Type, c.TypeFrom, c.Handlers = "orders", "order", typeFrom, append(c.Handlers, approval)
+			s.Deploying(c.Queue, c.Format, c.Key, typeFrom)
 		}
 	}
 	stop := startShipping(t, s, "w1", &countedShip{}, deploy(""))

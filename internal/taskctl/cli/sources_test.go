@@ -128,6 +128,7 @@ func TestSmoke_FindsTheClaimFromBeforeTypeFrom(t *testing.T) {
 	stop := startShipping(t, s, "w1", ship, func(c *workersvc.Config) { c.Queue = "orders" })
 	s.expect(t, `smoke --subject ship --message {"id":200}`, command.ExitOK, "ship & completed")
 	stop()
+	s.expect(t, "accept --queue=orders --type-from=none --reason=r", command.ExitOK, "accepted & ship")
 	startShipping(t, s, "w2", ship, func(c *workersvc.Config) { c.Queue, c.Type, c.TypeFrom = "orders", "ship", "none" })
 	for _, body := range []string{`{"id":200}`, `{"id":200,"other":true}`} {
 		s.expect(t, "smoke --timeout 5s --subject ship --message "+body, command.ExitUsage, "claim", "taskctl find")

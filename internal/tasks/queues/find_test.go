@@ -45,6 +45,8 @@ func TestFind_ClaimsAndReceiptsOfEverySourceWithoutAScan(t *testing.T) {
 				c.Queue, c.Format, c.Key, c.Type, c.HandlersFile = queue, decoder.FormatJSON, ".body.id", "ship", ""
 				c.Handlers = []*handler.Handler{{Type: "ship", Steps: []handler.Step{{Call: shipAtOnce}}}}
 				configure(c)
+				c.Consumer = queue
+				f.Deploying(queue, c.Format, c.Key, c.TypeFrom)
 			})
 			defer stop()
 			sender, err := conns.ServiceBus.Sender(queue)

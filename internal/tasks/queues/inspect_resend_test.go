@@ -27,7 +27,9 @@ func (s *shop) redeploy(configure func(*workersvc.Config)) {
 	_, s.stopWorker = services.StartWorker(s.Fixture, "worker", func(c *workersvc.Config, _ *process.Deps) {
 		c.Queue, c.EventsTopic, c.Format, c.Key, c.Type, c.HandlersFile = "orders", "", "json", ".body.id", "ship", ""
 		c.Handlers = []*handler.Handler{s.carrier.handler()}
+		s.Deploying("orders", c.Format, c.Key, c.TypeFrom)
 		configure(c)
+		s.Deploying("orders", c.Format, c.Key, c.TypeFrom)
 	})
 	time.Sleep(time.Minute)
 	var err error

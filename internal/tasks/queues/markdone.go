@@ -60,14 +60,7 @@ func (o *Source) MarkDone(ctx context.Context, r MarkRequest) (Marks, error) {
 		m.spared, err = m.l.endangeredByMark(ctx, o.Records, r.Keys)
 	}
 	if err == nil && r.Unconfirmed && !r.DryRun {
-		err = outlastThrottling(ctx, func() error {
-			replaced, err := o.Records.SetMarkSettings(ctx, o.From.Entity(), o.ConsumerName(), r.Setup.MarkSettings())
-			if replaced {
-				o.warn("an earlier mark-done had other flags, so its marks may protect nothing: before you start the worker, run taskctl peek with the worker's flags, " +
-					"and mark every key again under the type and spelling that it shows")
-			}
-			return err
-		})
+		err = outlastThrottling(ctx, func() error { return o.recordMarked(ctx, r.Setup) })
 	}
 	if err != nil {
 		return m.result, err
@@ -85,6 +78,21 @@ func (o *Source) MarkDone(ctx context.Context, r MarkRequest) (Marks, error) {
 	})
 	slices.SortFunc(m.result.UnfinishedTasks, func(a, b UnfinishedTask) int { return cmp.Compare(a.Key, b.Key) })
 	return m.result, context.Cause(ctx)
+}
+
+// recordMarked makes the consumer's next worker exit unless it finds the marks that are written with the setup.
+func (o *Source) recordMarked(ctx context.Context, setup registry.Setup) error {
+	var replaced bool
+	err := o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
+		id.Adopt(fleet)
+		replaced, id.Marked = id.Marked != nil && !setup.Reading().Finds(*id.Marked), new(setup.Reading())
+		return o.changeFreely(ctx, id, fleet, setup.Types, setup.Reading())
+	})
+	if replaced {
+		o.warn("an earlier mark-done had other flags, so its marks may protect nothing: before you start the worker, run taskctl peek with the worker's flags, " +
+			"and mark every key again under the type and spelling that it shows")
+	}
+	return err
 }
 
 // marker is the state of one call of MarkDone.

@@ -95,12 +95,10 @@ type Records interface {
 	ChildFinder
 	RecentStore
 	ClaimPages
+	Identities
 	delivery.Bookmarks
 	// HasClaims reports whether a consumer has any claim.
 	HasClaims(ctx context.Context, consumer string) (bool, error)
-	// SetMarkSettings stores the settings that the consumer's next worker of a source must have. replaced is set if
-	// other settings were stored.
-	SetMarkSettings(ctx context.Context, source, consumer string, m registry.MarkSettings) (replaced bool, _ error)
 	// LastScopes returns what Scopes returned last, or nil. It does no I/O.
 	LastScopes() []registry.Scope
 	// AddScopes adds to the list that Scopes returns.

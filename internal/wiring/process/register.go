@@ -27,8 +27,6 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	registrar, warned := db.Registrar(setup, s.ID, Version()), false
 	registrar.SetBuild(CurrentBuild().Registered())
 	retry, renewed := registerRetry, time.Now()
-	// namespaces is the most Service Bus namespaces seen to share this consumer name. Each increase logs a warning.
-	namespaces := 1
 	renew := func(limit time.Duration) (next time.Duration) {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -40,12 +38,6 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 				// those failures.
 				health.recovered()
 			}
-			hosts := registrar.Namespaces()
-			if len(hosts) > namespaces {
-				log.LogAttrs(ctx, slog.LevelWarn, "the consumer is registered from several namespaces: a key that one has processed is a duplicate in the others",
-					slog.String("consumer", setup.Consumer), slog.Any("namespaces", hosts), slog.String("remedy", registry.SharedClaimsRemedy))
-			}
-			namespaces = max(namespaces, len(hosts))
 			warned, retry, renewed = false, registerRetry, time.Now()
 			return registry.Interval
 		}

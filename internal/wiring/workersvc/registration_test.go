@@ -147,30 +147,6 @@ func TestRegistration_FailureIsOneWarning(t *testing.T) {
 	})
 }
 
-func TestRegistration_WarnsOnceOfAConsumerInTwoNamespaces(t *testing.T) {
-	withOrders(t, func(t *testing.T, f *fixture.Fixture) {
-		expectAfter := func(wait time.Duration, want int) {
-			t.Helper()
-			time.Sleep(wait)
-			if n := f.Log.Count("registered from several namespaces", "consumer=orders", "other.example"); n != want {
-				t.Errorf("%d warnings, want %d: %s", n, want, f.Log)
-			}
-		}
-		runElsewhere := func(consumer string) {
-			other := f.OpenCosmos(consumer).Registrar(registry.Setup{Queue: "orders", Format: "json", Consumer: consumer, Namespace: "other.example"}, consumer, "v1")
-			f.Must(other.Renew(f.Context()))
-			f.Must(other.Exit(f.Context()))
-		}
-		startShipping(f, "earlier")
-		runElsewhere("trial")
-		expectAfter(2*registry.Interval, 0)
-		runElsewhere("orders")
-		expectAfter(3*registry.Interval, 1)
-		startShipping(f, "later")
-		expectAfter(time.Second, 2)
-	})
-}
-
 func TestRegistration_BreakerIsNotSharedWithAnotherNamespace(t *testing.T) {
 	for consumer, want := range map[string]int{"orders": 1, "other": 0} {
 		withOrders(t, func(t *testing.T, f *fixture.Fixture) {
@@ -181,6 +157,10 @@ func TestRegistration_BreakerIsNotSharedWithAnotherNamespace(t *testing.T) {
 			})
 			sendOrders(f, 3)
 			time.Sleep(20 * time.Second)
+			f.Must(f.OpenCosmos("operator").Finder().UpdateIdentity(f.Context(), "orders", "orders", func(id *registry.Identity, _ registry.Fleet) error {
+				id.AddNamespace("bus.example") // as taskctl accept --same-namespace does
+				return nil
+			}))
 			services.StartWorker(f, "a", func(c *workersvc.Config, d *process.Deps) {
 				c.Queue, c.Format, c.Key, c.Handlers = "orders", "json", ".body.id", shipping(shipped)
 				d.Log = slog.New(slog.NewTextHandler(f.Log, nil)) // "circuit breaker adopted" is logged below warning level

@@ -11,6 +11,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -28,6 +29,7 @@ import (
 	"oneeffect/internal/core/worker"
 	"oneeffect/internal/fleet/admission"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/internal/wiring/constraints"
 	"oneeffect/internal/wiring/process"
 )
@@ -47,6 +49,7 @@ type Service struct {
 	admission *admission.Controller
 	receiver  servicebus.Receiver
 	health    process.Health
+	joined    atomic.Bool // see join
 
 	// The worker is built once, when the lock duration is known. Until then it is nil, and
 	// timing holds the durations that New validated.
@@ -225,6 +228,7 @@ func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
 // address of the health probes, or nil if Config.Probes is empty.
 func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err error) {
 	defer func() { err = errors.Join(err, s.close(ctx)) }()
+	defer s.addSibling()()
 	group, running := errgroup.WithContext(ctx)
 	var address net.Addr
 	if s.cfg.Probes != "" { // before the startup checks, or another worker of the process could report it as ready
@@ -249,7 +253,11 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 	if connections, ok := s.deps.HTTPTransport.(*httpcall.Connections); ok {
 		defer connections.WatchCertificates(s.deps.Log, s.yaml.Certificates)()
 	}
-	defer s.cfg.KeepRegistered(ctx, s.conns.Cosmos, s.setup(), &s.health, reachable, s.deps.Log)()
+	unregister, joinsLater := func() {}, s.needsIdentity()
+	defer func() { unregister() }()
+	if !joinsLater {
+		unregister = s.cfg.KeepRegistered(ctx, s.conns.Cosmos, s.setup(), &s.health, reachable, s.deps.Log)
+	}
 	if s.consumer != nil {
 		defer s.consumer.RecordScopes(ctx, s.conns.Cosmos.Finder().AddScopes)()
 	}
@@ -262,7 +270,15 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 		started(address)
 	}
 	group.Go(func() error { return s.cfg.Profile(running, s.deps.Log) })
-	group.Go(func() error { return s.receive(running) })
+	group.Go(func() error {
+		if joinsLater {
+			if err := s.awaitIdentity(running); err != nil || running.Err() != nil {
+				return err
+			}
+			unregister = s.cfg.KeepRegistered(ctx, s.conns.Cosmos, s.setup(), &s.health, true, s.deps.Log)
+		}
+		return s.receive(running)
+	})
 	if err = group.Wait(); s.worker == nil {
 		return err
 	}
@@ -288,7 +304,10 @@ func (s *Service) start(ctx context.Context) (reachable bool, err error) {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB is not reachable yet", slog.Any("err", err))
 		return false, nil
 	}
-	return true, s.checkMarks(ctx)
+	if err := s.join(ctx); errors.Is(err, queues.ErrIdentity) && ctx.Err() == nil { // awaitIdentity handles any other
+		return false, err
+	}
+	return true, nil
 }
 
 // Ready returns nil if the worker is receiving and can reach its containers.

@@ -44,7 +44,7 @@ func (c *Standalone) register(flags *flag.FlagSet) {
 	})
 	flags.StringVar(&c.Type, "type", c.Type, "standalone mode: handler that runs every message (default: chosen by the message's type)")
 	flags.StringVar(&c.TypeFrom, "type-from", c.TypeFrom, "standalone mode: jq expression for a message's type, over the inputs of -key, or none to deduplicate by key alone; the type chooses the handler and is part of the claim id (default: the format's type, which is the Subject for json and raw)")
-	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; changing it lets processed messages run again (default: the path of the queue or subscription)")
+	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; set it to the old name when a queue replaces another, because under a new one processed messages run again (default: the path of the queue or subscription)")
 	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
 	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
 	flags.StringVar(&c.RetryQueue, "retry-queue", c.RetryQueue, "standalone mode: this consumer's own queue for scheduled retries, timers and children; it also gets replays and signals' wake-ups if the source is a subscription or a worker has -finish-only (default: the source queue; a subscription retries in place)")

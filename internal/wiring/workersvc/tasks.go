@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"oneeffect/internal/azure/servicebus"
@@ -54,14 +55,18 @@ func (c *Config) checkForOperator() error {
 type Tasks struct {
 	cfg     *Config
 	deps    process.Deps
-	running *Service // nil in a process that runs no worker
+	running *Service  // nil in a process that runs no worker
+	checked *sync.Map // if running is nil: the handlers for which checkCaller has succeeded
 }
 
-// NewTasks returns the Tasks of a process that runs no worker.
-func NewTasks(cfg Config, deps process.Deps) Tasks { return Tasks{cfg: &cfg, deps: deps} }
+// NewTasks returns the Tasks of a process that runs no worker. checked saves a read for each start, if every call
+// with this configuration passes the same map.
+func NewTasks(cfg Config, deps process.Deps, checked *sync.Map) Tasks {
+	return Tasks{cfg: &cfg, deps: deps, checked: checked}
+}
 
 // Tasks returns the Tasks that use the connections and settings of a running worker.
-func (s *Service) Tasks() Tasks { return Tasks{&s.cfg, s.deps, s} }
+func (s *Service) Tasks() Tasks { return Tasks{cfg: &s.cfg, deps: s.deps, running: s} }
 
 // The verbs of Tasks.Use that need more or less than any other action.
 const (
@@ -112,7 +117,9 @@ func (t Tasks) Start(ctx context.Context, r queues.StartRequest) (started queues
 		r.Labelling = worker.DeriveLabels(ctx, t.cfg.Handlers[i], r.Payload)
 	}
 	err = t.Use(ctx, "start", func(source *queues.Source) (err error) {
-		started, err = source.Start(ctx, r)
+		if err = t.checkCaller(ctx, source, r.Type); err == nil {
+			started, err = source.Start(ctx, r)
+		}
 		return err
 	})
 	return started, err
@@ -120,6 +127,9 @@ func (t Tasks) Start(ctx context.Context, r queues.StartRequest) (started queues
 
 // startTask starts a task with what a running worker knows about its own handlers and its peers.
 func (s *Service) startTask(ctx context.Context, r queues.StartRequest) (_ queues.Started, err error) {
+	if err := s.join(ctx); err != nil {
+		return queues.Started{}, err
+	}
 	source := s.cfg.taskSource(s.conns)
 	source.Setup = new(s.setup())
 	// The registrations show which handlers the other workers have, and whether one has -finish-only.

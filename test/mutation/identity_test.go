@@ -1,0 +1,20 @@
+package mutation
+
+// identityMutants let a deployment run a task twice.
+var identityMutants = []mutant{
+	{
+		"I1", "a worker that starts in an outage never reads its identity", "wiring/workersvc/service.go",
+		`if err := s.awaitIdentity(running); err != nil`, `if err := error(nil); err != nil`,
+		"../test/identity.TestWorker_AwaitsItsIdentity",
+	},
+	{
+		"I1", "the flags change freely although the consumer has claims", "tasks/queues/identity.go",
+		`if err != nil || !unused {`, `if err != nil && !unused {`,
+		"../test/identity.TestWorker_ExitsWithOtherFlags",
+	},
+	{
+		"I2", "new ids are accepted beside a live worker", "tasks/queues/accept.go",
+		`if w.Live(fleet.Now) && w.Reading() != next`, `if false && w.Reading() != next`,
+		"../test/identity.TestAccept_NewIDsNeedAnIdleConsumer",
+	},
+}
