@@ -24,6 +24,7 @@ const (
 	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
 	MessageExpired   = "MessageExpired"   // the message's TTL expired before the task had any effect
 	RepairRejected   = "RepairRejected"   // an edited message has another key or type than its claim
+	Restored         = "Restored"         // Cosmos DB was restored to a time before the task ended
 	ProjectionFailed = "ProjectionFailed" // the projection's function returned an error or panicked
 	StateTooLarge    = "StateTooLarge"    // the projection's new state exceeds a limit
 	UnknownItem      = "UnknownItem"      // the event is for an item that was never created
@@ -45,7 +46,7 @@ func Reasons() []string {
 	return []string{
 		OutcomeUnknown, DownstreamRejected, InvalidPayload, AttemptsExhausted, DeadlinePassed, KeyWindowPassed, TooOld,
 		IdempotencyKeyReused, HandlerChanged, StepResolved, WorkflowFailed, WorkflowStopped, ClaimMissing, InvalidMessage,
-		UnknownTaskType, MessageExpired, RepairRejected, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict,
+		UnknownTaskType, MessageExpired, RepairRejected, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict, Restored,
 	}
 }
 

@@ -149,9 +149,8 @@ func (s *shop) delete(id string) {
 	s.Must(err)
 }
 
-// taskctl runs a command, whose output must name what is wanted. No argument may contain a space.
-func (s *shop) taskctl(line string, code int, want string) string {
-	s.t.Helper()
+// run runs taskctl. No argument may contain a space.
+func (s *shop) run(line string) (code int, output string) {
 	var at process.Settings
 	deps := services.Connect(s.Fixture, &at, "taskctl")
 	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + embedded.ConnectionString(s.namespace), "COSMOS_KEY=" + at.CosmosKey, "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + at.Endpoint}
@@ -160,10 +159,18 @@ func (s *shop) taskctl(line string, code int, want string) string {
 		args[i] = strings.Trim(args[i], "'")
 	}
 	var out bytes.Buffer
-	if got := cli.RunWith(s.Context(), args, env, deps, &out, &out); got != code || !prose.Names(out.String(), want) {
-		s.t.Fatalf("%s: got exit %d and\n%s\nwant exit %d and %q", line, got, &out, code, want)
+	code = cli.RunWith(s.Context(), args, env, deps, &out, &out)
+	return code, out.String()
+}
+
+// taskctl runs a command, whose output must name what is wanted.
+func (s *shop) taskctl(line string, code int, want string) string {
+	s.t.Helper()
+	got, out := s.run(line)
+	if got != code || !prose.Names(out, want) {
+		s.t.Fatalf("%s: got exit %d and\n%s\nwant exit %d and %q", line, got, out, code, want)
 	}
-	return out.String()
+	return out
 }
 
 // follow runs the last command in a text that contains the flag.

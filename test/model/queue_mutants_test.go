@@ -100,6 +100,9 @@ var queueMutants = []struct {
 	want        violation
 }{
 	{"a cancel does not wait for the holder", func(r *queueRules) { r.stopped = (*claim.Claim).Stopped }, noClaim, calledAfterCancel},
+	{"any replay of a restored task counts as an assertion", misreading(func(c *claim.Claim, req *claim.Request) {
+		req.Asserted = req.Asserted || c.Restored()
+	}), noClaim, secondEffect},
 	{"a cancel takes a valid lease", stopping(func(old, next *claim.Claim) {
 		if old.Status == claim.StatusInProgress {
 			next.Status = claim.StatusCancelled

@@ -17,4 +17,14 @@ var identityMutants = []mutant{
 		`if w.Live(fleet.Now) && w.Reading() != next`, `if false && w.Reading() != next`,
 		"../test/identity.TestAccept_NewIDsNeedAnIdleConsumer",
 	},
+	{
+		"I3", "a restored schedule keeps its position", "core/schedule/restore.go",
+		`i.Through = message.Latest(i.Through, now)`, `i.Through = message.Latest(i.Through, after)`,
+		"../test/identity.TestRestored_ScheduleContinuesFromNow",
+	},
+	{
+		"C49", "an assertion from before the restore runs a restored task", "core/claim/restore.go",
+		`return r.Asserted && !r.Deadlines.QueuedAt.Before(c.RestoredAt)`, `return r.Asserted`,
+		"../test/identity.TestRestored_IgnoresAnEarlierAssertion",
+	},
 }

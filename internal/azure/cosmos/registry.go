@@ -95,7 +95,7 @@ type Registrar struct {
 
 // Registrar returns a Registrar, which records a worker and its configuration in Cosmos DB.
 func (d *Database) Registrar(setup registry.Setup, id, version string) *Registrar {
-	worker := registry.Worker{ID: id, Version: version, StoreSeconds: d.options.Timeout.Seconds()}
+	worker := registry.Worker{ID: id, Version: version, StoreSeconds: d.options.Timeout.Seconds(), Account: d.Finder().Account()}
 	return &Registrar{d: d, last: registry.Entry{Process: rand.Text()[:12], Setup: setup, Worker: worker}}
 }
 

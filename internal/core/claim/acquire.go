@@ -160,6 +160,13 @@ func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	if a.tooOld() {
 		return old, State{Kind: Rejected, Reason: message.TooOld, Claim: old}, false
 	}
+	if old.Restored() {
+		if !a.req.checkedSinceRestore(&old) {
+			old.enterRun(a.req.Run)
+			return a.fail(old, *old.Failure)
+		}
+		a.req.Asserted = old.Pending.Accepted == nil // an accepted operation is polled, not repeated
+	}
 	if old.Children.Open > 0 { // either option would forget the children (C36)
 		a.req.Asserted, a.req.NewKey = false, false
 	}

@@ -149,6 +149,8 @@ type Claim struct {
 	Cancellation *Cancellation `json:"cancellation,omitzero"`
 	// Replays records who has replayed a task of an existing queue, and why, oldest first, up to MaxReplays.
 	Replays []Replayed `json:"replays,omitzero"`
+	// RestoredAt is when an operator last accepted a restore that has failed the task, by the clock of Cosmos DB (C49).
+	RestoredAt time.Time `json:"restoredAt,omitzero"`
 	// Erasure records who has erased the task's data, and why (C35). The claim then has no journal and no
 	// attempts. Origin has no key, and only a digest of the MessageId.
 	Erasure *Erasure `json:"erasure,omitzero"`

@@ -152,4 +152,6 @@
 //	C47  After -forget, a completed or cancelled claim counts as absent. Its children and attachments are deleted
 //	     before it is, so a new task with its key never finds them.
 //	C48  A worker extends its consumer's claims that would expire although they must last. That keeps their age.
+//	C49  After a restore, every unfinished or failed task fails as Restored, unless its Sleep has not ended. No step of it
+//	     runs until a replay has an assertion that was made after the restore. No single step can be resolved.
 package claim

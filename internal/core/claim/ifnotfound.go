@@ -15,6 +15,8 @@ func (c *Claim) CheckIfNotFound() error {
 	switch {
 	case c == nil || c.Status != StatusFailed:
 		return errors.New("there is no failed call to look up")
+	case c.Restored():
+		return errors.New("every remaining step is in doubt since a restore, and a lookup covers only one")
 	case c.Children.Open > 0:
 		return errors.New("the task has open children, which a lookup does not cover")
 	case c.Pending.Accepted != nil:

@@ -35,7 +35,7 @@ func (c *Claim) Replay(now time.Time) Eligibility {
 	switch {
 	case c.Status != StatusFailed:
 		return ReplayNotFailed
-	case c.Failure.Reason == message.OutcomeUnknown, c.Failure.Reason == message.KeyWindowPassed:
+	case c.Failure.Reason == message.OutcomeUnknown, c.Failure.Reason == message.KeyWindowPassed, c.Restored():
 		return ReplayNeedsAssertion
 	case c.InDoubt() && (!c.Repeatable() || c.Failure.StoredRejection || !c.AtLeastOnce() && !now.Before(c.KeyExpiresAt())):
 		return ReplayNeedsAssertion
@@ -56,7 +56,7 @@ func (c *Claim) KeyExpiresAt() time.Time {
 // NewKeyAllowed reports whether a replay may use a new idempotency key: the claim
 // has failed, and no call of the pending step can have been applied.
 func (c *Claim) NewKeyAllowed() bool {
-	return c.Status == StatusFailed && c.Pending.Accepted == nil && !c.InDoubt()
+	return c.Status == StatusFailed && c.Pending.Accepted == nil && !c.InDoubt() && !c.Restored()
 }
 
 // StoredError reports whether the downstream keeps returning a stored error for the step's idempotency key,

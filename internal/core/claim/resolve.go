@@ -131,6 +131,8 @@ func (c *Claim) resolvable(r ResolveRequest) (string, error) {
 	switch {
 	case c.Workflow == nil && c.Failure.Reason == message.ClaimMissing:
 		return "", needs(wire.FieldAll, "the workflow's journal is lost, so no single step can be resolved: finish the workflow yourself, and resolve every step at once")
+	case c.Restored():
+		return "", needs(wire.FieldAll, "every remaining step is in doubt since a restore, so no single one can be resolved: finish the task yourself, and resolve every step at once")
 	case c.AwaitsRun() != nil:
 		return "", needs(wire.FieldAll, "step %q of run %d is already resolved: if its verdict is safe, replay the task to run its remaining steps; or apply them yourself and resolve every step at once", c.AwaitsRun().Step, r.Run)
 	case c.Workflow != nil && step.Name == "":

@@ -40,6 +40,8 @@ type Item struct {
 	Owed    time.Time `json:"owed,omitzero"`    // a time of the former expression that still runs
 	Covered time.Time `json:"covered,omitzero"` // the expression's times up to this one are skipped
 
+	Doubted Period `json:"doubted,omitzero"` // the times that may have run since the point of the last restore
+
 	// The fields below serve T7. They are missing in an item that release 0.7.0 wrote last.
 
 	Since time.Time `json:"since,omitzero"` // the schedule was first registered no later than this

@@ -65,6 +65,8 @@ type Identity struct {
 	Marked *Reading `json:"marked,omitzero"`
 	// Accepted is the last change that an operator has accepted.
 	Accepted Acceptance `json:"accepted,omitzero"`
+	// Restore is the reason with which the last restore was accepted, by which a repeat is recognised.
+	Restore string `json:"restore,omitzero"`
 }
 
 // Readings are the values with which one handler runs.

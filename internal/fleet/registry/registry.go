@@ -13,6 +13,8 @@
 //	    a consumer outside its process has one of its handlers.
 //	I2  Flags that give messages new ids are accepted only while no task of their handlers is open, and no worker with
 //	    the old flags is live. A -type-from is removed only if the handler may already run without it.
+//	I3  A restore is accepted only while no worker runs on the restored account. Every open task has failed, and every
+//	    schedule has moved to the present, before the identity names that account.
 package registry
 
 import (
@@ -121,6 +123,7 @@ type Worker struct {
 	Exited       bool    `json:"exited,omitzero"`              // the worker has finished its graceful shutdown
 
 	SendCheck *SendCheck `json:"sendCheck,omitzero"` // whether the worker may send to its -send-to destinations; nil before the first check
+	Account   string     `json:"account,omitzero"`   // as in Identity; a registration of release 0.8.0 lacks it
 }
 
 // SendCheck is the result of a worker's last check that it may send to Setup.SendTo. It lists only the destinations

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,11 @@ the command that accepts the change. The command needs only Cosmos DB, and can b
 Pass the worker's new --format, --key or --type-from; the others stay as recorded. With
 --same-keys, workers may run with the old and the new values. Without it, a resend of an
 earlier message can run again, and the command is rejected while a task is open or a
-worker with the old values runs.`,
+worker with the old values runs.
+
+With --restored, each schedule continues from now, and each open task fails as Restored,
+unless its Sleep has not ended. Run it for every consumer, before any worker starts. A
+repeat with the same --reason only lists what is in doubt.`,
 		Example: `  taskctl accept --queue orders --key '.body.orderId // .body.id' --same-keys --reason 'renamed field'
   taskctl accept --queue orders --same-namespace --reason 'moved to Premium'`,
 		Args: cobra.MatchAll(cobra.NoArgs, checkAction),
@@ -46,11 +51,13 @@ worker with the old values runs.`,
 	flags.BoolVar(&r.SameKeys, "same-keys", false, "state that every earlier message keeps its id under the new --format, --key and --type-from")
 	flags.BoolVar(&sameNamespace, "same-namespace", false, "state that the Service Bus namespace of taskctl gets the same producer's messages as the recorded one")
 	flags.BoolVar(&r.Moved, "moved", false, "state that the Cosmos DB account of taskctl is a complete copy of the recorded one")
+	flags.BoolVar(&r.Restored, "restored", false, "state that the Cosmos DB account of taskctl is a restore to an earlier time")
 	flags.StringVar(&r.Reason, "reason", "", "reason to record (required, except with --dry-run)")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "show what would change, and write nothing")
+	c.MarkFlagsMutuallyExclusive("restored", "moved")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		r.Format, r.Key, r.TypeFrom = valueIfSet(c, "format"), valueIfSet(c, "key"), valueIfSet(c, "type-from")
-		if !slices.ContainsFunc([]string{"format", "key", "type-from"}, flags.Changed) && (r.SameKeys || !sameNamespace && !r.Moved) {
+		if !slices.ContainsFunc([]string{"format", "key", "type-from"}, flags.Changed) && (r.SameKeys || !sameNamespace && !r.Moved && !r.Restored) {
 			return command.Usage(errors.New("the command names no new value"), "copy it from the worker's error, or see taskctl accept --help")
 		}
 		if err := t.requireSource(c); err != nil {
@@ -98,7 +105,42 @@ func (t *target) accept(ctx context.Context, r queues.AcceptRequest, sameNamespa
 	if done.NewIDs {
 		a.warn("a resend of an earlier message runs again if it gets another id, so its effect is repeated: to prevent that, mark its new key with taskctl mark-done and the new flags, before you deploy")
 	}
+	if done.Restored != nil {
+		rows = append(rows, restoredRows(done.Restored, r.DryRun)...)
+		defer a.printNext(t.afterRestore(done.Restored))
+	}
 	return a.Print(done, nil, rows)
+}
+
+func restoredRows(r *queues.Restoration, dryRun bool) [][]string {
+	rows := [][]string{{pastTense("failed", dryRun) + " as Restored", strconv.Itoa(len(r.Tasks))}}
+	for _, task := range r.Tasks[:min(len(r.Tasks), shownUnfinished)] {
+		rows = append(rows, []string{"", plain(task.Key + ", claim " + task.Claim)})
+	}
+	rows = append(rows, []string{"still sleeping", strconv.Itoa(r.Sleeping)})
+	for _, key := range r.MayHaveRun[:min(len(r.MayHaveRun), shownUnfinished)] {
+		rows = append(rows, []string{"may have run", plain(key)})
+	}
+	if max(len(r.Tasks), len(r.MayHaveRun)) > shownUnfinished {
+		rows = append(rows, []string{"…", "-o json lists them all"})
+	}
+	return rows
+}
+
+// afterRestore returns what no record shows after a restore, so that a person must check it.
+func (t *target) afterRestore(r *queues.Restoration) []string {
+	next := []string{
+		"before you start the workers, take the keys of the tasks that began after the restore point from the downstream, or a resend runs them again: " +
+			commandLine("mark-done", nil, "--file FILE --message-type TYPE", t.flags(), "--reason TEXT"),
+		"repeat each cancel, signal, erase, mark and pause since the restore point; an exclusive task that has failed since then no longer blocks its key",
+	}
+	if len(r.MayHaveRun) > 0 {
+		next = append(next, "look in the downstream for each time that may have run: no worker starts it")
+	}
+	if len(r.Tasks) > 0 {
+		next = append(next, "check every remaining step of each failed task in the downstream; for the commands that end one: "+commandLine("get", []string{r.Tasks[0].Claim}, t.flags()))
+	}
+	return next
 }
 
 // addIdentity shows what the consumer's workers must have, and warns if a worker with the connections of taskctl would exit.

@@ -159,8 +159,7 @@ func TestStart_RejectsAScheduledTimeWhoseClaimCouldExpireFirst(t *testing.T) {
 	})
 }
 
-// A restore leaves a schedule's item before times that have run, and those times without claims.
-func TestSchedules_MarkedTimeDoesNotRunAfterARestore(t *testing.T) {
+func TestSchedules_MarkedTimeDoesNotRun(t *testing.T) {
 	for name, typing := range messageTypings {
 		t.Run(name, func(t *testing.T) {
 			inShop(t, func(s *shop) {
@@ -174,8 +173,8 @@ func TestSchedules_MarkedTimeDoesNotRunAfterARestore(t *testing.T) {
 				produced := s.ship.calls.Load()
 				stop()
 				time.Sleep(11 * time.Minute)
-				s.expect("doctor", command.ExitFailed, "schedule ship & 2 missed & restored & taskctl mark-done & ship@2000-01-01T00:05:00Z")
-				s.expect("mark-done ship@2000-01-01T00:05:00Z --reason=restore --message-type="+messageType, command.ExitOK, "marked")
+				s.expect("doctor", command.ExitFailed, "schedule ship & 2 missed")
+				s.expect("mark-done ship@2000-01-01T00:05:00Z --reason=manual --message-type="+messageType, command.ExitOK, "marked")
 				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
 				time.Sleep(time.Minute)
 				s.expect("schedules -o json", command.ExitOK, `"missed": 0 | "skipped": 0 | "key": "ship@2000-01-01T00:10:00Z"`)

@@ -197,6 +197,7 @@ func (p *plan) withoutLetter(corrected bool) {
 	default:
 		p.resend(LetterLost)
 	}
+	p.addIf(p.claim.Restored() && !p.HasOpenChildren() && !p.OwesCompensation(), AllDone, Resolve, p.forParent(Args{All: true}))
 	p.stop(NotWanted)
 }
 
@@ -242,7 +243,7 @@ func (p *plan) failure() {
 	case p.Letter != nil && p.Letter.RecreatesLetter() && o.Replay:
 		p.add(LetterLost, Replay, p.onLetter(false))
 		p.stop(NotWanted)
-	case p.HasOpenChildren():
+	case p.HasOpenChildren() && !p.claim.Restored():
 		p.failedParent()
 	case o.Assert, !o.Replay && p.Effect == journal.EffectUnknown && (o.Resolve || p.blocked && p.claim != nil):
 		p.inDoubt()
@@ -267,8 +268,12 @@ func (p *plan) inDoubt() {
 		call = strings.TrimSuffix(fmt.Sprintf("step %q, %s", p.FailedStep, call), ", ")
 	}
 	p.addIf(o.Replay && o.Verdict == deadletter.Safe && p.claim != nil && p.claim.AtLeastOnce(), CauseFixed, Replay, p.replayArgs())
-	p.add(InDoubt, Check, Args{Step: p.FailedStep, Fact: call})
-	if p.FailedWith(message.ClaimMissing) { // no single step is known
+	check := Args{Step: p.FailedStep, Fact: call}
+	if p.claim.Restored() {
+		check = Args{Fact: "every remaining step and compensation"}
+	}
+	p.add(InDoubt, Check, check)
+	if p.FailedWith(message.ClaimMissing, message.Restored) { // no single step is known
 		p.addIf(o.Resolve, AllDone, Resolve, p.forParent(Args{All: true}))
 	} else {
 		p.addIf(o.Resolve, EffectFound, Resolve, p.resolveArgs())

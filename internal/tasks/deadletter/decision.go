@@ -139,6 +139,9 @@ func (m Message) byClaim(now time.Time) (Verdict, string) {
 // those verdicts in the usual case. A claim that has not failed gets the verdict Safe even if a call is in progress, so
 // the caller must check for such a call.
 func judgeClaim(c *claim.Claim, now time.Time, safe, unknown string) (Verdict, string) {
+	if c.Restored() {
+		return OutcomeUnknown, claim.WhyRestored
+	}
 	if c.Status == claim.StatusFailed && c.AllCompensated() {
 		return Inert, whyCompensated
 	}

@@ -175,7 +175,10 @@ func (m Message) RecreatesLetter() bool {
 	return m.OfAnotherRun() && (m.Verdict == OutcomeUnknown || m.Verdict == HorizonExpired || m.Verdict == RejectionStored)
 }
 
-func (m Message) hasOpenChildren() bool { return m.Claim != nil && m.Claim.Children.Open > 0 }
+// hasOpenChildren reports whether the task's children rule out an assertion. After a restore, one is about its later steps.
+func (m Message) hasOpenChildren() bool {
+	return m.Claim != nil && m.Claim.Children.Open > 0 && !m.Claim.Restored()
+}
 
 func (m Message) policy() claim.Policy {
 	return claim.Policy{ChallengerMargin: claim.OperatorMargin, Retention: time.Duration(m.Claim.TTL) * time.Second}

@@ -24,6 +24,7 @@ type AcceptRequest struct {
 
 	Namespace string // if set, this namespace gets the same producer's messages as the recorded ones
 	Moved     bool   // the caller's account is a complete copy of the recorded one
+	Restored  bool   // the caller's account is a restore to an earlier time
 
 	Reason string
 	DryRun bool
@@ -35,6 +36,8 @@ type Accepted struct {
 	Consumer string   `json:"consumer"`
 	Changes  []string `json:"changes"` // empty after a repeat
 	NewIDs   bool     `json:"newIds"`  // a resend of an earlier message may run again
+
+	Restored *Restoration `json:"restored,omitzero"`
 }
 
 var errDryRun = errors.New("dry run")
@@ -55,6 +58,11 @@ func (o *Source) Accept(ctx context.Context, r AcceptRequest) (done Accepted, _ 
 		if id.OtherNamespace(r.Namespace) {
 			id.AddNamespace(r.Namespace)
 			done.Changes = append(done.Changes, "the namespaces "+strings.Join(id.Namespaces, " and ")+" share their keys")
+		}
+		if r.Restored {
+			if err := o.restore(ctx, id, fleet, r, &done); err != nil {
+				return err
+			}
 		}
 		if account := o.Records.Account(); r.Moved && id.Account != account {
 			id.Account, done.Changes = account, append(done.Changes, "the account is "+account)

@@ -23,6 +23,9 @@ func (o *Source) Resolve(ctx context.Context, a tasks.Action, request claim.Reso
 		return o.resolveChild(ctx, a, id, request)
 	}
 	if err := o.selectNamed(ctx, &a.Selection, pick{}); err != nil {
+		if id := o.restoredToResolve(ctx, a.Selection); id != "" && tasks.KindOf(err) == tasks.NotFound {
+			return o.resolveChild(ctx, a, id, request)
+		}
 		return deadletter.Progress{}, err
 	}
 	b := bulkRun{Action: a, o: o, name: "resolve"}

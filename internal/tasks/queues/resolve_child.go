@@ -29,7 +29,19 @@ func (o *Source) childToResolve(ctx context.Context, s tasks.Selection) (string,
 	return found.Claim.ID, nil
 }
 
-// resolveChild is Resolve for a child without a dead letter.
+// restoredToResolve returns the id of the one selected task if it has failed as Restored, or "". Such a task has no dead
+// letter if it has completed since the restore point.
+func (o *Source) restoredToResolve(ctx context.Context, s tasks.Selection) string {
+	if len(s.Tasks) != 1 {
+		return ""
+	}
+	if stored, err := o.claimOf(ctx, s.Tasks[0]); err == nil && stored.Claim.Restored() {
+		return stored.Claim.ID
+	}
+	return ""
+}
+
+// resolveChild is Resolve for a child or a restored task without a dead letter.
 func (o *Source) resolveChild(ctx context.Context, a tasks.Action, id string, r claim.ResolveRequest) (p deadletter.Progress, _ error) {
 	resolve := o.completeChild
 	if a.DryRun {
@@ -37,7 +49,7 @@ func (o *Source) resolveChild(ctx context.Context, a tasks.Action, id string, r 
 	}
 	c, err := resolve(ctx, id, r)
 	if e := tasks.ErrorOf(err); e.Kind == tasks.Refused {
-		return p, tasks.Error{Kind: e.Kind, Err: fmt.Errorf("cannot resolve child %q: %w", a.Tasks[0].Name(), err), IDs: []string{id}}
+		return p, tasks.Error{Kind: e.Kind, Err: fmt.Errorf("cannot resolve task %q: %w", a.Tasks[0].Name(), err), IDs: []string{id}}
 	} else if err != nil {
 		return p, err
 	}
@@ -82,7 +94,7 @@ func (o *Source) planResolveChild(ctx context.Context, claimID string, r claim.R
 	switch {
 	case err != nil:
 		return claim.Claim{}, err
-	case stored == nil || stored.Claim.Parent == nil || stored.Claim.Origin.Consumer != o.ConsumerName():
+	case stored == nil || stored.Claim.Parent == nil && !stored.Claim.Restored() || stored.Claim.Origin.Consumer != o.ConsumerName():
 		return claim.Claim{}, claim.ResolveError(fmt.Sprintf("it is not a child of consumer %q", o.ConsumerName()))
 	}
 	if err := manager.CheckRejected(ctx, &stored.Claim); err != nil {

@@ -319,10 +319,6 @@ func (s *scheduleState) view() ScheduleView {
 		}
 	}
 	v.Waiting, v.Late = s.wait(v)
-	if v.Waiting != nil && v.Missed > 0 && (v.Waiting.Reason == ScheduleNoWorker || v.Waiting.Reason == SchedulePaused) {
-		v.Waiting.Remedy += "; but if Cosmos DB was restored, missed times may have run already, and would run again: first use taskctl mark-done for each that has, from " +
-			schedule.Key(s.taskType, v.FirstMissed) + " on (see the runbook)"
-	}
 	return v
 }
 

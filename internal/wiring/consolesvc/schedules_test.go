@@ -38,7 +38,7 @@ func TestSchedulesPage_ShowsTimesAndWarnings(t *testing.T) {
 
 		stop()
 		time.Sleep(15 * time.Minute)
-		c.expect(c.request(page, nil), ">late<", `3, since <time datetime="2000-01-01T00:10:00Z"`, "o live worker", "mark-done", "!Run now")
+		c.expect(c.request(page, nil), ">late<", `3, since <time datetime="2000-01-01T00:10:00Z"`, "o live worker", "!Run now")
 		c.expect(call(200, route, ""), `"missed":3`, `"late":true`, `"reason":"no-worker"`, `"status":"FAILED"`)
 
 		reader := c.host("retry").header("al", "read")

@@ -35,7 +35,7 @@ func Start(hub *control.Hub, namespace servicebus.Config, account cosmos.Options
 	if err != nil {
 		return nil, err
 	}
-	e := &Emulators{Hub: hub, ServiceBus: broker, Endpoint: fmt.Sprintf("http://cosmos-%d.example:8081", accounts.Add(1))}
+	e := &Emulators{Hub: hub, ServiceBus: broker, Endpoint: newEndpoint()}
 	if namespace.Data == "" {
 		e.Cosmos = cosmos.New(hub, account)
 	} else if e.Cosmos, err = cosmos.Open(hub, account, namespace.Data); err != nil {
@@ -43,6 +43,20 @@ func Start(hub *control.Hub, namespace servicebus.Config, account cosmos.Options
 	}
 	return e, nil
 }
+
+// Restore replaces the Cosmos DB account with a new one, which has a backup's data and another endpoint. Service Bus
+// keeps its messages. Stop the services first.
+func (e *Emulators) Restore(backup *cosmos.Backup, account cosmos.Options) error {
+	restored, err := backup.Restore(e.Hub, account)
+	if err != nil {
+		return err
+	}
+	old := e.Cosmos
+	e.Cosmos, e.Endpoint = restored, newEndpoint()
+	return old.Close()
+}
+
+func newEndpoint() string { return fmt.Sprintf("http://cosmos-%d.example:8081", accounts.Add(1)) }
 
 // ConnectionString returns the connection string of a Service Bus emulator at an address.
 func ConnectionString(address string) string {
