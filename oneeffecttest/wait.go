@@ -222,9 +222,14 @@ func (s *System) idleFor() (idle time.Duration, retrying bool) {
 }
 
 // isRetry reports whether m is a retry that a worker has scheduled. A message that continues a waiting workflow
-// does not count.
+// does not count: its wait has moved notAfter beyond the end of the first message's lifetime.
 func isRetry(m *azservicebus.ReceivedMessage) bool {
-	return m.ApplicationProperties[delivery.PropertyOriginalID] != nil && m.ApplicationProperties[delivery.PropertyNotAfter] == nil
+	at := func(property string) time.Time {
+		text, _ := m.ApplicationProperties[property].(string)
+		parsed, _ := time.Parse(time.RFC3339Nano, text) // zero if the property is absent
+		return parsed
+	}
+	return m.ApplicationProperties[delivery.PropertyOriginalID] != nil && !at(delivery.PropertyNotAfter).After(at(delivery.PropertyOriginalEnqueuedAt).Add(message.TaskLifetime))
 }
 
 // sleepsInPlace reports whether a worker may be keeping a message locked while its workflow sleeps until the given

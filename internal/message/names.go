@@ -15,7 +15,7 @@ const (
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
 	WorkflowFailed       = "WorkflowFailed"       // a workflow function returned an error of its own
 	WorkflowStopped      = "WorkflowStopped"      // a workflow function broke a rule or a limit, and nothing was compensated
-	ClaimMissing         = "ClaimMissing"         // the message continues a workflow or a failed run whose claim does not exist
+	ClaimMissing         = "ClaimMissing"         // the message continues a task whose claim does not exist
 	InvalidMessage       = "InvalidMessage"       // the message cannot be decoded
 )
 
@@ -24,6 +24,7 @@ const (
 	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
 	MessageExpired   = "MessageExpired"   // the message's TTL expired before the task had any effect
 	RepairRejected   = "RepairRejected"   // an edited message has another key or type than its claim
+	Inherited        = "Inherited"        // the message has no claim, and a previous consumer may have applied it
 	Restored         = "Restored"         // Cosmos DB was restored to a time before the task ended
 	ProjectionFailed = "ProjectionFailed" // the projection's function returned an error or panicked
 	StateTooLarge    = "StateTooLarge"    // the projection's new state exceeds a limit
@@ -46,7 +47,7 @@ func Reasons() []string {
 	return []string{
 		OutcomeUnknown, DownstreamRejected, InvalidPayload, AttemptsExhausted, DeadlinePassed, KeyWindowPassed, TooOld,
 		IdempotencyKeyReused, HandlerChanged, StepResolved, WorkflowFailed, WorkflowStopped, ClaimMissing, InvalidMessage,
-		UnknownTaskType, MessageExpired, RepairRejected, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict, Restored,
+		UnknownTaskType, MessageExpired, RepairRejected, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict, Inherited, Restored,
 	}
 }
 

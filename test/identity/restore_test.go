@@ -27,7 +27,7 @@ func (s *shop) transfer(closed *bool) func(*oneeffect.Worker) {
 	return func(w *oneeffect.Worker) {
 		oneeffect.HandleWorkflow(w, "ship", func(wf *oneeffect.Workflow[order]) (int, error) {
 			step := func(name string) (int, error) {
-				return oneeffect.Step(wf, name, oneeffect.Idempotent(24*time.Hour), func(_ context.Context, t oneeffect.Task[order]) (int, error) {
+				return oneeffect.RunStep(wf, name, oneeffect.Idempotent(24*time.Hour), func(_ context.Context, t oneeffect.Task[order]) (int, error) {
 					if name == "credit" && *closed {
 						return 0, oneeffect.Permanent(errors.New("closed"))
 					}

@@ -27,4 +27,14 @@ var identityMutants = []mutant{
 		`return r.Asserted && !r.Deadlines.QueuedAt.Before(c.RestoredAt)`, `return r.Asserted`,
 		"../test/identity.TestRestored_IgnoresAnEarlierAssertion",
 	},
+	{
+		"W23", "a copy forgets that its message was delivered before", "azure/servicebus/metadata.go",
+		`if !meta.RedeliveredAt.IsZero() {`, `if false {`,
+		"../test/identity.TestInherited_OutlastsACopy",
+	},
+	{
+		"W24", "only a timer needs its claim", "core/worker/inherited.go",
+		`if c.HasWaited() || a.task.Source.HasExecution {`, `if true {`,
+		"../test/identity.TestRetry_NeverCreatesAClaimAfterAnEffect",
+	},
 }

@@ -30,6 +30,8 @@
 // A few features have their own queue, workers, downstream and operator: "children", "accounts" for exclusive keys,
 // "cron-schedule", "renamed-schedule", "try-steps" for TryStep, and "started-tasks" for Worker.Start.
 //
+// TestLostClaims_RepeatNoEffect plays restores and deleted claims in histories of its own.
+//
 // `make sim` plays 1,000 histories, and `make sim SEEDS=100 FIRST=719` plays 100 from seed 719 on. It
 // prints the counts, and the pairs of features that never acted on the same task. A run of 1,000 or
 // more also fails if a fault, action or check never occurred, and a run of 5,000 or more if it prints

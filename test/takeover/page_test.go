@@ -110,6 +110,16 @@ func (m *team) switchOver() (stopWorker func()) {
 	m.Must(os.WriteFile(path, table, 0o600))
 	m.follow("taskctl mark-done", nil, "done.csv", path)
 	stopWorker = m.startWorker("worker -queue")
+	m.await("no message is redelivered", func() bool {
+		var left queues.Census
+		m.follow("taskctl peek --queue orders .* -o json", &left)
+		for _, e := range left.Examples {
+			if slices.Contains(e.Findings, "redelivered") {
+				return false
+			}
+		}
+		return true
+	})
 	m.follow("taskctl dead-letters discard", nil)
 	m.follow("taskctl dead-letters replay", nil)
 	return stopWorker

@@ -71,6 +71,9 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		Received:      receivedAt,
 		Shutdown:      r.shutdown,
 	}}
+	if d.Count > 1 && d.RedeliveredAt.IsZero() {
+		d.RedeliveredAt = nullable.Value(m.EnqueuedTime)
+	}
 	if n, ok := m.ApplicationProperties[propertyFailures].(int64); ok {
 		d.ConsecutiveFailures = int(max(n, 0))
 	}

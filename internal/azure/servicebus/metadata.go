@@ -21,7 +21,7 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 		Properties: amqpvalue.ReadableMap(m.ApplicationProperties), OriginalID: idOf(m), OriginalEnqueuedAt: nullable.Value(m.EnqueuedTime),
 		TypedCorrelationID: m.CorrelationID == nil && correlationIDOf(m) != "",
 	}
-	meta.BodyIsText = bodyIsText(m)
+	meta.BodyIsText, meta.RedeliveredAt = bodyIsText(m), timeProperty(m, delivery.PropertyRedeliveredAt)
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = amqpvalue.Text(id)
 		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)
@@ -118,6 +118,9 @@ func setOrigin(properties map[string]any, meta delivery.Metadata) {
 	properties[delivery.PropertyOriginalID] = amqpvalue.Literal(meta.OriginalID)
 	if !meta.OriginalEnqueuedAt.IsZero() {
 		properties[delivery.PropertyOriginalEnqueuedAt] = timeText(meta.OriginalEnqueuedAt)
+	}
+	if !meta.RedeliveredAt.IsZero() { // a copy starts with a new delivery count
+		properties[delivery.PropertyRedeliveredAt] = timeText(meta.RedeliveredAt)
 	}
 	if meta.UnverifiedID {
 		properties[delivery.PropertyUnverifiedID] = "true"

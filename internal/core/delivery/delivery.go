@@ -16,6 +16,7 @@ const (
 	PropertyOriginalIDType     = "oneeffect-original-id-type"     // ulong, uuid or binary; absent for a string
 	PropertyExpiresAt          = "oneeffect-expires-at"           // Metadata.ExpiresAt, in RFC 3339
 	PropertyNotAfter           = "oneeffect-not-after"            // Delivery.NotAfter, in RFC 3339
+	PropertyRedeliveredAt      = "oneeffect-redelivered-at"       // Metadata.RedeliveredAt, in RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 	PropertyFailedRun          = "oneeffect-failed-run"    // the run that failed, as an encoded FailedRun
 	PropertyType               = "oneeffect-type"          // the task type of a dead letter without a claim
@@ -50,6 +51,7 @@ type Metadata struct {
 	OriginalIDType     string         // the AMQP type of OriginalID; empty for a string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
 	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, or in a replay
+	RedeliveredAt      time.Time      // when the first of its messages that was delivered more than once was enqueued, or zero
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
 	// UnverifiedID is set if OriginalID may not be the producer's MessageId. That happens if another tool resubmitted
 	// the message before oneeffect had saved the producer's MessageId in PropertyOriginalID. The tool may have assigned
@@ -66,7 +68,7 @@ type Delivery struct {
 	Count               int           // 1 on the first delivery
 	ConsecutiveFailures int           // sets the backoff; copied from the Settlement that scheduled this retry
 	Hops                int           // how many workers in a row lacked the handler for this message
-	NotAfter            time.Time     // no attempt starts after this time; set if the message continues a workflow
+	NotAfter            time.Time     // no attempt starts after this time; set if the message must not create its claim
 	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number

@@ -120,7 +120,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
 		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: a.times.notAfter,
-		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
+		Resumes: a.resumes(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
 		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
 	}

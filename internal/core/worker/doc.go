@@ -24,7 +24,7 @@
 //
 //	D1  A readable task is dead-lettered, and its failure published, only after FAILED for that run
 //	    was written to or read from the claim. The order is claim, event, dead letter. The
-//	    exceptions are IdempotencyKeyReused, TooOld and MessageExpired, which may dead-letter a
+//	    exceptions are IdempotencyKeyReused, TooOld, MessageExpired, W23 and W24, which may dead-letter a
 //	    message without failing its task, and then publish nothing.
 //	W1  A non-idempotent call is made at most once, except under W20: only after this holder has
 //	    confirmed that callStarted is saved, and only while the lease is valid.
@@ -85,4 +85,7 @@
 //	    begun, all of them finish.
 //	W22 If the function of an exclusive task or a child returns an error, and only TrySteps were applied, the effect
 //	    is compensated, and no step runs again. Any other such task is partial, and can be replayed or erased.
+//	W23 A message without a claim starts no task if it, or a message that it replaces, was delivered before, and is older
+//	    than the moment at which its consumer's workers began to receive from the source, or a restore was accepted.
+//	W24 On an existing queue, the retry of a task that is held, or may have had an effect, never creates a claim.
 package worker

@@ -50,7 +50,7 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		}
 		s = a.settlement(state, err)
 	}
-	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
+	if s.Action == delivery.ScheduleRetry && a.needsClaim(&state.Claim) {
 		s.NotAfter = a.times.notAfter
 	}
 	if s.Action == delivery.ScheduleRetry && err == nil && a.fenced == 0 {
@@ -160,7 +160,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 
 var rejections = map[string]string{
 	message.TooOld:               "past notAfter: no worker will run the task; it may have been applied, so check its effect and the downstream before you submit it again",
-	message.ClaimMissing:         "the message continues a workflow or a failed run whose claim does not exist, so what it has applied is not known: check the downstreams before you replay it",
+	message.ClaimMissing:         "the message continues a task whose claim does not exist, so what it has applied is not known: check the downstreams before you replay it",
 	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload, which may have been applied; use a new id only for a separate task",
 }
 

@@ -47,6 +47,9 @@ type Worker struct {
 	// an error. If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
+	// ReceivingSince is when the consumer's workers began to receive from the source, or zero. See W23.
+	ReceivingSince time.Time
+
 	BusyWait        time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout  time.Duration // the total time allowed for publishing one event, including retries
 	CleanupTimeout  time.Duration // limits two waits: for a cancelled handler, and for the write that clears callStarted
@@ -71,6 +74,9 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		return s
 	}
 	a := w.newAttempt(ctx, d, task)
+	if s, refused := a.refuseInherited(ctx); refused {
+		return s
+	}
 	later, admitted := a.passGates(ctx) // may this delivery run now?
 	if !admitted {
 		return later

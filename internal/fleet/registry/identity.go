@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // KeyFunc is the Reading.Key of a worker whose key comes from Go code. It is not a valid jq expression.
@@ -56,10 +57,11 @@ func (r Reading) Finds(marked Reading) bool {
 
 // Identity records what the ids and claims of one consumer depend on (registry/I1).
 type Identity struct {
-	Consumer   string              `json:"consumer"`
-	Account    string              `json:"account,omitzero"`     // the host of the Cosmos DB account; see NamespaceOf
-	Namespaces []string            `json:"namespaces,omitempty"` // sorted
-	Handlers   map[string]Readings `json:"handlers,omitempty"`
+	Consumer   string               `json:"consumer"`
+	Account    string               `json:"account,omitzero"`     // the host of the Cosmos DB account; see NamespaceOf
+	Namespaces []string             `json:"namespaces,omitempty"` // sorted
+	Handlers   map[string]Readings  `json:"handlers,omitempty"`
+	Sources    map[string]Reception `json:"sources,omitempty"` // by Setup.Source
 
 	// Marked has the flags of a taskctl mark-done that no worker has confirmed yet. The next worker must have them.
 	Marked *Reading `json:"marked,omitzero"`
@@ -83,6 +85,12 @@ func (r Readings) Newest() Reading {
 	return r.Allowed[len(r.Allowed)-1]
 }
 
+// Reception records since when a claim exists for every message of a source that may have been applied (worker/W23).
+type Reception struct {
+	Since     time.Time `json:"since,omitzero"`     // by the clock of Cosmos DB; zero if release 0.8.0 received first
+	Finishing bool      `json:"finishing,omitzero"` // a worker has had -finish-only, so another consumer may have taken over
+}
+
 // Acceptance records who has run taskctl accept, and why.
 type Acceptance struct {
 	By     string `json:"by,omitzero"`
@@ -101,6 +109,11 @@ func (f Fleet) OfConsumer(consumer string) Fleet {
 // of the newest.
 func (i *Identity) Adopt(f Fleet) {
 	own := f.OfConsumer(i.Consumer).Registrations
+	for _, r := range own {
+		if _, recorded := i.Sources[r.Source()]; !recorded {
+			i.receive(r.Source(), Reception{Finishing: r.FinishOnly})
+		}
+	}
 	known, hadNamespace := maps.Clone(i.Handlers), len(i.Namespaces) > 0
 	for _, live := range []bool{true, false} {
 		for _, r := range own {
@@ -124,6 +137,33 @@ func (i *Identity) set(handler string, r Readings) {
 		i.Handlers = map[string]Readings{}
 	}
 	i.Handlers[handler] = r
+}
+
+func (i *Identity) receive(source string, r Reception) {
+	if i.Sources == nil {
+		i.Sources = map[string]Reception{}
+	}
+	i.Sources[source] = r
+}
+
+// Receive records that a worker is about to receive, and returns the Reception.Since of its source.
+func (i *Identity) Receive(worker Setup, f Fleet) time.Time {
+	source := worker.Source()
+	r, recorded := i.Sources[source]
+	if worker.FinishOnly {
+		r.Finishing = true
+	} else if !recorded || r.Finishing || f.OfConsumer(i.Consumer).FinishingQueue(source) != "" {
+		r = Reception{Since: f.Now}
+	}
+	i.receive(source, r)
+	return r.Since
+}
+
+// Restart records that claims from before now may be missing, on every source.
+func (i *Identity) Restart(now time.Time) {
+	for source, r := range i.Sources {
+		i.Sources[source] = Reception{Since: now, Finishing: r.Finishing}
+	}
 }
 
 // AddNamespace records a namespace, unless host is empty.

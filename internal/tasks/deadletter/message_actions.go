@@ -54,8 +54,8 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
 		if _, resumes := out.Properties[delivery.PropertyNotAfter]; resumes {
-			// This property marks a message that continues a workflow, but the workflow's claim is gone. Clear the
-			// property, so that the workflow starts from the beginning.
+			// This property marks a message that continues a task, but the task's claim is gone. Clear the
+			// property, so that the task starts from the beginning.
 			out.Properties[delivery.PropertyNotAfter] = ""
 		}
 		if out.Text(delivery.PropertyWakeUp) != "" {

@@ -7,8 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// whyClaimMissing starts the advice for a workflow that has failed with message.ClaimMissing.
-const whyClaimMissing = "the record of the workflow's progress (its claim) is missing, so any of its steps may have been applied, and a replay starts again from the first"
+// whyClaimMissing starts the advice for a task that has failed with message.ClaimMissing.
+const whyClaimMissing = "the record of the task's progress (its claim) is missing, so any of its steps may have been applied, and a replay starts again from the first"
 
 const whyCompensated = "every applied step was compensated, except any TryStep, which cannot be undone; nothing is left to replay, and another try needs a new task with another key"
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/fleet/registry"
@@ -39,8 +40,9 @@ type Deployment struct {
 }
 
 // Join records a worker in its consumer's identity, or returns ErrIdentity with the ways to end that (registry/I1).
-func (o *Source) Join(ctx context.Context, d Deployment) error {
-	return o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
+// since is when the consumer's workers began to receive from the source, or zero.
+func (o *Source) Join(ctx context.Context, d Deployment) (since time.Time, err error) {
+	err = o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
 		if id.Adopt(fleet); len(id.Handlers) == 0 && id.Marked == nil && o.Consumer == "" {
 			if err := o.checkNew(ctx, d, fleet); err != nil {
 				return err
@@ -56,8 +58,10 @@ func (o *Source) Join(ctx context.Context, d Deployment) error {
 				id.Marked.Against(d.Reading()), d.Reading().Against(*id.Marked)))
 		}
 		id.Join(d.Setup, o.Records.Account())
+		since = id.Receive(d.Setup, fleet)
 		return differs(differences)
 	})
+	return since, err
 }
 
 // CheckCaller returns ErrIdentity if a setting of a process that only starts tasks differs. Empty settings are not compared.

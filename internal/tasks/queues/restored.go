@@ -44,6 +44,7 @@ func (o *Source) restore(ctx context.Context, id *registry.Identity, fleet regis
 	}
 	if !repeat {
 		id.Account, id.Restore = account, reason
+		id.Restart(fleet.Now)
 		done.Changes = append(done.Changes, "the restored account is "+account)
 	}
 	return err

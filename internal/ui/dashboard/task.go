@@ -53,6 +53,7 @@ var failureHeadlines = map[string]string{
 	message.WorkflowStopped:      "The workflow broke a rule or a limit",
 	message.ClaimMissing:         "The record of the task's progress is lost",
 	message.UnknownTaskType:      "No worker had a handler for the message",
+	message.Inherited:            "The message was delivered before, and no worker has a record of it",
 	message.Restored:             "The task may have continued after the point to which its record was restored",
 }
 

@@ -54,7 +54,7 @@ func (s *Service) hasSibling(ctx context.Context, consumer string) bool {
 
 // needsIdentity reports whether the worker must still compare itself with its consumer's identity.
 func (s *Service) needsIdentity() bool {
-	return s.consumer != nil && len(s.handlers) > 0 && !s.joined.Load()
+	return s.consumer != nil && len(s.handlers) > 0 && s.joined.Load() == nil
 }
 
 // join compares the worker with its consumer's identity, unless it has done so. Until that has succeeded, the worker
@@ -63,11 +63,11 @@ func (s *Service) join(ctx context.Context) error {
 	if !s.needsIdentity() {
 		return nil
 	}
-	err := s.cfg.taskSource(s.conns).Join(ctx, queues.Deployment{Setup: s.setup(), Endpoint: s.cfg.Endpoint, InProcess: s.hasSibling})
+	since, err := s.cfg.taskSource(s.conns).Join(ctx, queues.Deployment{Setup: s.setup(), Endpoint: s.cfg.Endpoint, InProcess: s.hasSibling})
 	if err != nil {
 		return fmt.Errorf("start a worker of %s: %w", s.setup().Source(), err)
 	}
-	s.joined.Store(true)
+	s.joined.Store(&since)
 	return nil
 }
 

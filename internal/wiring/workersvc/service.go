@@ -49,7 +49,7 @@ type Service struct {
 	admission *admission.Controller
 	receiver  servicebus.Receiver
 	health    process.Health
-	joined    atomic.Bool // see join
+	joined    atomic.Pointer[time.Time] // set by join: when the consumer's workers began to receive
 
 	// The worker is built once, when the lock duration is known. Until then it is nil, and
 	// timing holds the durations that New validated.
@@ -217,6 +217,9 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}
+	if since := s.joined.Load(); since != nil {
+		w.ReceivingSince = *since
+	}
 	w.ExclusiveKeys = &exclusive.Keys{Store: s.conns.Cosmos.ExclusiveKeys(), Claims: w.Claims}
 	return w
 }
@@ -277,6 +280,9 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 			}
 			unregister = s.cfg.KeepRegistered(ctx, s.conns.Cosmos, s.setup(), &s.health, true, s.deps.Log)
 		}
+		if s.cfg.Lock != 0 {
+			s.handlerFor(ctx, s.cfg.Lock)
+		}
 		return s.receive(running)
 	})
 	if err = group.Wait(); s.worker == nil {
@@ -290,9 +296,6 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 // start checks Cosmos DB. An unreachable account is not an error, because a worker may
 // start before its dependencies.
 func (s *Service) start(ctx context.Context) (reachable bool, err error) {
-	if s.cfg.Lock != 0 {
-		s.handlerFor(ctx, s.cfg.Lock)
-	}
 	err = s.checkClaims(ctx)
 	if err := s.conns.Cosmos.CheckAccount(); err != nil {
 		return false, err
