@@ -41,6 +41,7 @@ func (w *Worker) register(taskType string, payload reflect.Type, opts []Option) 
 	o := options{}.with(opts)
 	o.require(!o.unmetered, "Unmetered applies to one step: pass it to AddStep, RunStep or Compensate, or remove the handler's rate limit")
 	r := &registration{Handler: handler.Handler{Type: taskType, Retry: o.task.retry, Limits: o.task.limits, Deadline: o.task.deadline}, worker: w, options: o}
+	r.Revision, r.IsPrevious = o.digest, o.task.previous
 	r.setTenants(payload)
 	r.setExclusive(payload)
 	r.setLabels(payload)
@@ -67,7 +68,7 @@ func (r *registration) check() error {
 // registered the handler, for an error message.
 func (r *registration) stepOptions(opts []Option, parent string) options {
 	o := options{timeout: r.options.timeout, digest: r.options.digest, health: r.options.health}.with(opts)
-	o.require(o.task == taskOptions{}, "attempts, backoff, deadline, limits and labels apply to the whole task: pass them to %s", parent)
+	o.require(o.task == taskOptions{}, "attempts, backoff, deadline, limits, labels and Previous apply to the whole task: pass them to %s", parent)
 	return o
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Invoke calls a registered function directly, for a unit test, and returns its results. t.Type
-// selects the handler. step is a name from [AddStep], or empty for [Handle]. t.HTTPClient defaults
+// selects the current handler. step is a name from [AddStep], or empty for [Handle]. t.HTTPClient defaults
 // to [Worker.HTTPClient].
 //
 // The worker need not run. There is no claim, timeout, retry or middleware, so nothing prevents a
@@ -20,7 +20,7 @@ import (
 func Invoke[R, P any](ctx context.Context, w *Worker, step string, t Task[P]) (result R, err error) {
 	for _, r := range w.handlers {
 		for i, registered := range r.funcs {
-			if r.Type != t.Type || r.Steps[i].Name != step {
+			if r.Type != t.Type || r.IsPrevious || r.Steps[i].Name != step {
 				continue
 			}
 			fn, _ := registered.(func(context.Context, Task[P]) (R, error))

@@ -76,6 +76,7 @@ type taskOptions struct {
 	schedule  *message.Schedule
 	zone      *time.Location // of schedule
 	deadline  time.Duration
+	previous  bool
 }
 
 func (o options) with(opts []Option) options {
@@ -211,10 +212,24 @@ func RetryIfNotApplied() Option {
 // the way the key is sent.
 //
 // Suppose that a charge times out, and you then deploy a handler that calls another endpoint. That endpoint may not
-// know the key, so a retry could charge the customer again. With a new version, only a worker with the original version
-// retries a task that may already have called. Keep one running until those tasks have finished.
+// know the key, so a retry could charge the customer again. With a new version, only the original handler retries a
+// task that may already have called. Keep it registered with [Previous] until those tasks have finished.
 func WithVersion(version string) Option {
 	return func(o *options) { o.digest = message.PlanDigest(version) }
+}
+
+// Previous keeps a handler for the tasks that it has started, beside the changed handler of the same name:
+//
+//	oneeffect.Handle(w, "order", idempotent, chargeV2, oneeffect.WithVersion("2"))
+//	oneeffect.Handle(w, "order", idempotent, chargeV1, oneeffect.Previous())
+//
+// Leave its code and its [WithVersion] as they were, and give the current handler another version. New tasks and the
+// new rounds of a workflow get the current handler, whose limits, deadline, labels, schedule and exclusive key apply to
+// all tasks of the type. To roll back, move Previous to the other handler.
+//
+// "taskctl doctor" reports when no task needs the previous handler any more.
+func Previous() Option {
+	return func(o *options) { o.task.previous = true }
 }
 
 // WithHealthCheck sets a read-only check of the downstream, such as a GET of its status route. Before its first

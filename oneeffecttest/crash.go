@@ -30,6 +30,12 @@ type Scenario struct {
 	ServiceBusTier      string
 	MaxMessage          int
 
+	// Deploy and DeployYAML describe the next deployment, in place of Register and Config.HandlersYAML. It must have
+	// the changed handlers, and those that they replace as [oneeffect.Previous]. If either is set, the test also replaces
+	// the worker with that deployment at every operation after the tasks have started, and they must end as without it.
+	Deploy     func(*oneeffect.Worker)
+	DeployYAML []byte
+
 	// Type and Payload describe one task. On an existing queue, [oneeffect.Worker.Start] starts it, with Type as its
 	// message type. Otherwise it is submitted as an execution. The handlers' schedules never run in a crash test.
 	Type    string
@@ -384,6 +390,9 @@ func (s *System) play(scenario Scenario, f fault) (finished bool) {
 		}
 		if fired() {
 			pending = false
+			if f.deploysAfter != nil {
+				s.deploy(scenario, f.deploysAfter)
+			}
 			if f.react != nil {
 				f.react(s, slices.Concat(batch, s.held.sent))
 			}

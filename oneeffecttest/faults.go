@@ -34,6 +34,8 @@ type fault struct {
 	twin     bool // run the same payload under another task ID
 	rollback bool // a transaction of package sqltx is rolled back instead of committed
 
+	deploysAfter *observation // the run without faults, if the next worker has the scenario's next deployment
+
 	lateStep   *invocation   // the step that is retried at the end of its key window
 	startAfter time.Duration // how much later than the run without faults this run starts
 
@@ -75,6 +77,7 @@ func faults(clean *observation) (all []fault) {
 			inject("duplicate", "a duplicate is sent", "before", "hold", (*System).duplicate),
 			inject("stall", "stalls", "before", "hold", (*System).stall),
 		}
+		cases = append(cases, deployCases(clean)...)
 		var read bool
 		if match.Service == "downstream" && nth <= len(clean.requests) {
 			cases, read = append(cases, callFaults(clean, clean.requests[nth-1])...), !clean.requests[nth-1].writes()

@@ -31,7 +31,7 @@ func mismatch(c claim.Claim) error {
 	if c.Workflow == nil || description == "" {
 		return nil
 	}
-	description, _, _ = strings.Cut(description, ": run a worker with")
+	description, _, _ = strings.Cut(description, ": "+claim.DeployPrevious)
 	return divergence(c.TaskType, description)
 }
 

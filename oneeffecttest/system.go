@@ -295,11 +295,11 @@ func (s *System) runWorker(id string) {
 			c.OnHandlers, c.BeforeSend = s.recordTypes, s.createOutput
 			c.ChangeDeps = func(d *process.Deps) { d.Management = deps.Management }
 			c.Instrument = func(h *handler.Handler) {
-				inGo := slices.ContainsFunc(c.Handlers, func(own *handler.Handler) bool { return own.Type == h.Type })
+				inGo := slices.ContainsFunc(c.Handlers, func(own *handler.Handler) bool { return own.Type == h.Type && own.IsPrevious == h.IsPrevious })
 				s.downstream.steps.instrument(h, id, inGo)
 				if !s.options.Schedules {
 					h.Schedule = nil
-				} else if h.Schedule != nil && !c.FinishOnly {
+				} else if h.Schedule != nil && !c.FinishOnly && !h.IsPrevious {
 					scheduled.add(h.Type)
 				}
 			}

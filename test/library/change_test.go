@@ -48,11 +48,11 @@ func (m *migration) charge(api, key, order string) (string, error) {
 var retryLater = oneeffect.WithBackoff(30*time.Second, 30*time.Second)
 
 // charging returns a handler that charges its payload through an API.
-func (m *migration) charging(name, api string) func(*oneeffect.Worker) {
+func (m *migration) charging(name, api string, opts ...oneeffect.Option) func(*oneeffect.Worker) {
 	return func(w *oneeffect.Worker) {
 		oneeffect.Handle(w, name, oneeffect.Idempotent(24*time.Hour), func(_ context.Context, t oneeffect.Task[string]) (string, error) {
 			return m.charge(api, t.IdempotencyKey, t.Payload)
-		}, oneeffect.WithVersion(api), retryLater)
+		}, append(opts, oneeffect.WithVersion(api), retryLater)...)
 	}
 }
 
@@ -115,40 +115,24 @@ func TestChange_StartKeepsItsMessageType(t *testing.T) {
 	})
 }
 
-func fixedType(handler string, finishOnly bool) func(*oneeffect.Config) {
-	return func(c *oneeffect.Config) {
-		c.Type, c.TypeFrom, c.RetryQueue, c.FinishOnly = handler, decoder.NoType, "retry", finishOnly
-	}
+func fixedType(handler string) func(*oneeffect.Config) {
+	return func(c *oneeffect.Config) { c.Type, c.TypeFrom, c.RetryQueue = handler, decoder.NoType, "retry" }
 }
 
-func typeFromProperty(finishOnly bool) func(*oneeffect.Config) {
-	return func(c *oneeffect.Config) {
-		c.TypeFrom, c.RetryQueue, c.FinishOnly = ".properties.kind", "retry", finishOnly
-	}
-}
+func typeFromProperty(c *oneeffect.Config) { c.TypeFrom, c.RetryQueue = ".properties.kind", "retry" }
 
-// The second round is the rollback.
-func TestChange_ProducersTasksFinishFirst(t *testing.T) {
-	for messageType, flags := range map[string]func(finishOnly bool) func(*oneeffect.Config){
-		"":      func(finishOnly bool) func(*oneeffect.Config) { return fixedType("order", finishOnly) },
-		"order": typeFromProperty,
-	} {
+// Each order stays with the handler that has started it, also in the rollback (claim/C55).
+func TestChange_PreviousHandlerFinishesItsTasks(t *testing.T) {
+	for messageType, flags := range map[string]func(*oneeffect.Config){"": fixedType("order"), "order": typeFromProperty} {
 		inMigration(t, func(m *migration) {
-			v1, v2 := m.charging("order", "v1"), m.charging("order", "v2")
-			m.release(flags(false), v1)
+			m.release(flags, m.charging("order", "v1"))
 			m.order("order", "a")
-			m.release(flags(true), v1)
+			m.release(flags, m.charging("order", "v2"), m.charging("order", "v1", oneeffect.Previous()))
+			m.order("order", "a")
 			m.order("order", "b")
-			m.wantCharges("v1:a")
-			m.wantDone(messageType, "a")
-			m.release(flags(false), v2)
-			m.order("order", "a")
-
-			m.release(flags(true), v2)
+			m.release(flags, m.charging("order", "v2", oneeffect.Previous()), m.charging("order", "v1"))
+			m.order("order", "b")
 			m.order("order", "c")
-			m.wantCharges("v1:a v2:b")
-			m.release(flags(false), v1)
-			m.order("order", "b")
 			m.wantCharges("v1:a v1:c v2:b")
 			m.wantDone(messageType, "a", "b", "c")
 		})
@@ -158,12 +142,12 @@ func TestChange_ProducersTasksFinishFirst(t *testing.T) {
 func TestChange_AnotherFixedTypeStrandsATask(t *testing.T) {
 	inMigration(t, func(m *migration) {
 		v1 := m.charging("order", "v1")
-		m.release(fixedType("order", false), v1)
+		m.release(fixedType("order"), v1)
 		m.order("order", "a")
-		m.release(fixedType("order.v2", false), v1, m.charging("order.v2", "v2"))
+		m.release(fixedType("order.v2"), v1, m.charging("order.v2", "v2"))
 		m.wantCharges("v1:a")
 		m.wantState(m.worker, oneeffect.Ref{Key: "a"}, "RUNNING handler-changed")
-		m.release(fixedType("order", false), v1)
+		m.release(fixedType("order"), v1)
 		m.pass(4 * time.Minute)
 		m.wantCharges("v1:a")
 		m.wantDone("", "a")
@@ -173,9 +157,9 @@ func TestChange_AnotherFixedTypeStrandsATask(t *testing.T) {
 func TestChange_ProducerSendsANewTypeForNewOrders(t *testing.T) {
 	inMigration(t, func(m *migration) {
 		v1 := m.charging("order", "v1")
-		m.release(typeFromProperty(false), v1)
+		m.release(typeFromProperty, v1)
 		m.order("order", "a")
-		m.release(typeFromProperty(false), v1, m.charging("order.v2", "v2"))
+		m.release(typeFromProperty, v1, m.charging("order.v2", "v2"))
 		m.order("order", "a")
 		m.order("order.v2", "b")
 		m.order("order", "c") // the producer is rolled back

@@ -3,7 +3,7 @@ package mutation
 import "slices"
 
 // table lists every mutant with the test that must catch it.
-var table = slices.Concat(workerMutants, workflowMutants, childMutants, authorityMutants, takeoverMutants, ruleOutMutants, recordedMutants, repairMutants, retentionMutants, identityMutants, valueMutants, httpCallMutants, yamlHandlerMutants, outcomeMutants, tryMutants, executionMutants, receiptMutants, evidenceMutants, diskMutants, cosmosMutants, outgoingMutants, consoleMutants, exclusiveMutants, progressMutants, startMutants)
+var table = slices.Concat(workerMutants, workflowMutants, childMutants, authorityMutants, takeoverMutants, versionMutants, ruleOutMutants, recordedMutants, repairMutants, retentionMutants, identityMutants, valueMutants, httpCallMutants, yamlHandlerMutants, outcomeMutants, tryMutants, executionMutants, receiptMutants, evidenceMutants, diskMutants, cosmosMutants, outgoingMutants, consoleMutants, exclusiveMutants, progressMutants, startMutants)
 
 // workerMutants break the invariants of packages claim and worker.
 var workerMutants = []mutant{

@@ -59,6 +59,9 @@ func init() {
 
 // inVersion returns the given YAML declaration of the type, with its first step renamed if t.Renamed is set.
 func (t *taskType) inVersion(file string) string {
+	if t.Previous {
+		file = strings.Replace(file, "\n", "\n  previous: true\n", 1)
+	}
 	if !t.Renamed {
 		return file
 	}

@@ -215,6 +215,12 @@ func (t *taskType) options() []oneeffect.Option {
 	if t.PerTenant > 0 {
 		options = append(options, oneeffect.WithTenant(func(r vendorRequest) string { return tenantOf(r.For) }, t.PerTenant))
 	}
+	if t.Previous {
+		options = append(options, oneeffect.Previous())
+	}
+	if t.Numbered && t.Renamed {
+		options = append(options, oneeffect.WithVersion("2"))
+	}
 	if t.Labelled {
 		options = append(options, oneeffect.WithLabels(revisionLabel))
 	}

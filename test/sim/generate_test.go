@@ -25,6 +25,9 @@ type taskType struct {
 	Labelled    bool          // the handler declares labels
 	Late        bool          // workers lack the handler at first; it is deployed later in the simulation
 	Versioned   bool          // workers run two different versions of the handler
+	Beside      bool          // the worker also has the other version, as a previous handler
+	Previous    bool          // this declaration is that previous handler
+	Numbered    bool          // the second version of a Go handler has WithVersion
 	Renamed     bool          // this is the handler's second version, whose first step has another name
 	Own         bool          // only the feature that declared this type may create tasks of it
 }

@@ -30,6 +30,7 @@ type document struct {
 	Fence       int64                                 `json:"fence"`
 	Owner       string                                `json:"owner"`
 	Lease       int64                                 `json:"leaseSeconds"`
+	Handler     string                                `json:"handler"`
 	Keyed       bool                                  `json:"keyed"`
 	Fingerprint string                                `json:"fingerprint"`
 	Progress    string                                `json:"progress"`

@@ -45,7 +45,9 @@ func (s *simulation) startWorker(r *running) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(setup.types)) {
-		featureNamed(setup.types[name].Form).form.declare(s, setup, name, setup.types[name])
+		for _, t := range setup.types[name].versions() {
+			featureNamed(t.Form).form.declare(s, setup, name, t)
+		}
 	}
 	s.h.lives[r.id] = &life{started: time.Now(), types: setup.types}
 	worker := oneeffect.NewWorker(setup.config)

@@ -123,7 +123,7 @@ func (f Finder) now(ctx context.Context) (time.Time, error) {
 	return clock.serverTime(), nil
 }
 
-func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
+func (f Finder) search(ctx context.Context, s claimSearch, extra ...azcosmos.QueryParameter) (found claim.Candidates, err error) {
 	if found.Now, err = f.now(ctx); err != nil {
 		return found, err
 	}
@@ -135,6 +135,7 @@ func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidat
 			{Name: "@due", Value: found.Now.Add(-s.ages[0]).UTC().Format(time.RFC3339)}, {Name: "@consumer", Value: s.consumer},
 			{Name: "@status", Value: string(s.status)}, {Name: "@key", Value: s.key},
 		}}
+		options.QueryParameters = append(options.QueryParameters, extra...)
 		for more := true; more; more = options.ContinuationToken != nil {
 			if units >= maxSearchUnits || len(found.Claims) >= s.limit {
 				found.Unsearched = newest

@@ -40,6 +40,7 @@ type entry struct {
 
 		Exclusive scalar `yaml:"exclusive"`
 	} `yaml:"limits"`
+	Previous bool              `yaml:"previous"`
 	Schedule *scheduleEntry    `yaml:"schedule"`
 	Labels   map[string]scalar `yaml:"labels"`
 }
@@ -83,8 +84,8 @@ func (p *parser) handler(item *yaml.Node) Declared {
 		return Declared{}
 	}
 	p.earlier, p.messageFields = nil, nil
-	d := Declared{Type: e.Type}
-	p.checkType(item, d.Type)
+	d := Declared{Type: e.Type, Previous: e.Previous}
+	p.checkType(item, d)
 	d.Schedule = p.schedule(item, e.Schedule)
 	if merged := e.Steps != nil && !e.Call.Request.URL.present(); merged || field(item, "steps") != nil {
 		d.Requests = p.steps(item, e)
@@ -120,14 +121,16 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	return d
 }
 
-func (p *parser) checkType(item *yaml.Node, taskType string) {
+func (p *parser) checkType(item *yaml.Node, d Declared) {
 	line := at(item, "type")
-	if err := message.CheckHandlerName(taskType); err != nil {
+	switch err, first := message.CheckHandlerName(d.Type), p.types[d.Type]; {
+	case err != nil:
 		p.errorf(line, "%v", err)
-	} else if first, twice := p.types[taskType]; twice {
-		p.errorf(line, "type %s is already declared on line %d", taskType, first)
-	} else {
-		p.types[taskType] = line
+	case d.Previous:
+	case first != 0:
+		p.errorf(line, "type %s is already declared on line %d: remove one, or give the older previous: true", d.Type, first)
+	default:
+		p.types[d.Type] = line
 	}
 }
 

@@ -92,6 +92,13 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 			errs = append(errs, err)
 		}
 	}
+	// The current handler of a type that has only previous ones here may be in Go, so the worker checks that type.
+	complete := slices.DeleteFunc(slices.Clone(l.Handlers), func(h *handler.Handler) bool {
+		return !slices.ContainsFunc(declared, func(d Declared) bool { return d.Type == h.Type && !d.Previous })
+	})
+	if _, err := handler.Index(complete); err != nil && len(errs) == 0 {
+		errs = append(errs, err)
+	}
 	for i, err := range errs {
 		errs[i] = fmt.Errorf("%s: %w", name, err)
 	}
@@ -105,6 +112,7 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 func (l *Loaded) add(d Declared, o Options) error {
 	o.taskType = d.Type
 	h := &handler.Handler{Type: d.Type, Retry: d.Retry, Limits: d.Limits, Tenants: d.Tenants, Exclusive: d.Exclusive, Labels: d.Labels, Schedule: d.Schedule}
+	h.IsPrevious = d.Previous
 	var errs []error
 	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {
 		errs = append(errs, fmt.Errorf("user agent %q cannot be used in a header", o.UserAgent))
@@ -127,6 +135,7 @@ func (l *Loaded) add(d Declared, o Options) error {
 		if c.inWorkflow {
 			d.describe(&step, i)
 		}
+		h.Revision = message.PlanDigest(h.Revision, r.whenText, r.Compensates)
 		h.Steps, l.callers = append(h.Steps, step), append(l.callers, c)
 	}
 	if d.isWorkflow() {
@@ -148,6 +157,7 @@ func (l Loaded) Close() {
 // Declared is one entry of handlers.yaml, with defaults applied.
 type Declared struct {
 	Type     string
+	Previous bool      // see handler.Handler.IsPrevious
 	Requests []Request // the handler's one call, or each step followed by its compensation, if any
 	Retry    handler.RetryPolicy
 	Limits   message.Limits
@@ -191,6 +201,7 @@ type Request struct {
 	tlsLine  int
 	digest   string    // a hash of the declared request, which detects a changed handler; see parser.digest
 	when     *jq.Expr  // nil if the step always runs
+	whenText string    // the source of when, which is part of the handler's version
 	url      *template // nil if URL has no expressions
 	headers  []header
 	encoding encoding

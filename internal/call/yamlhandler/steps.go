@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/decode/jq"
 	"oneeffect/internal/message"
 )
 
@@ -48,6 +49,7 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 		step.Call.readOnly = step.ReadOnly
 		r := p.request(node, step.Call)
 		p.when(node, step.When, &r)
+		r.whenText = jq.Normalize(p.source(step.When))
 		requests = p.link(requests, r)
 		p.earlier = append(p.earlier, r.Step)
 		if step.Compensate != nil {

@@ -62,6 +62,7 @@ const clockResolution = time.Second
 // succeeded.
 func Acquire(current *Claim, age time.Duration, req Request, owner string, p Policy) (next Claim, s State, write bool) {
 	a := acquisition{req: req, owner: owner, now: req.Now(), age: age, policy: p}
+	a.chooseHandler(current)
 	if current != nil && current.Workflow != nil {
 		a.continueWorkflow(current)
 	}
@@ -324,7 +325,7 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	case a.req.Plan.Workflow:
 		change = "became a workflow"
 	}
-	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": run a worker with the previous handler, and stop the others, which may receive the message instead"}
+	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": " + DeployPrevious}
 }
 
 // HandlerWait limits how long a task of an existing queue waits, after its handler has changed, for a worker with the
@@ -340,6 +341,9 @@ func (c *Claim) handlerChanged(why *Waiting) journal.Failure {
 
 // adopt returns the claim with the steps, key window and timeout that the requesting worker's handler declares.
 func (a *acquisition) adopt(c Claim) Claim {
+	if c.Workflow == nil || !a.req.Plan.Workflow { // only its function shows whether a workflow fits, so the holder decides
+		c.HandlerVersion = a.req.Version
+	}
 	c.Adopt(a.req.Plan)
 	if a.req.Plan.Workflow && c.Workflow == nil {
 		c.Workflow, c.Pending.FirstCallAt = &journal.Workflow{StartedAt: a.now}, a.now

@@ -154,4 +154,7 @@
 //	C48  A worker extends its consumer's claims that would expire although they must last. That keeps their age.
 //	C49  After a restore, every unfinished or failed task fails as Restored, unless its Sleep has not ended. No step of it
 //	     runs until a replay has an assertion that was made after the restore. No single step can be resolved.
+//	C55  A claim stores the version of the handler that has last advanced it, and gets that handler while it is
+//	     registered and fits. A new task, round or repaired payload gets the current handler. A claim without a
+//	     version gets a previous handler if one fits.
 package claim

@@ -11,7 +11,8 @@ type Request struct {
 	Identity
 	Replay
 	Handler
-	Source Source
+	Previous []Handler // the type's previous handlers, one of which may take the place of Handler
+	Source   Source
 
 	Deadlines Deadlines // if the handler has changed, limits the wait for a worker that still has the old handler
 	NotAfter  time.Time // Deadlines.NotAfter, or a later time that a workflow's wait has put in the message
@@ -59,6 +60,8 @@ type Replay struct {
 // Handler is what the requesting worker's handler declares.
 type Handler struct {
 	NoHandler bool // the worker has no handler for the type; the claim records that, and is not acquired
+	Version   string
+	Listed    bool // the handler lists its steps, so their digests prove whether it fits a claim
 	Plan      journal.Plan
 	KeyWindow journal.KeyWindow
 	Timeout   time.Duration // the timeout of the handler's longest call

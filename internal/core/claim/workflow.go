@@ -72,7 +72,7 @@ func (a *acquisition) continueWorkflow(c *Claim) {
 	// A request that brings an operator's repair keeps its own handler declaration, because the repaired workflow
 	// starts with an empty journal.
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) {
-		a.req.Handler = Handler{Plan: c.Plan, KeyWindow: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
+		a.req.Handler = Handler{Version: a.req.Version, Plan: c.Plan, KeyWindow: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}
 }
 

@@ -34,6 +34,15 @@ type Handler struct {
 	// queue.
 	Deadline time.Duration
 
+	// Revision is what tells this handler from another version of it, apart from its Steps.
+	Revision string
+	// IsPrevious is set if the handler only continues the tasks that it has started.
+	IsPrevious bool
+	// Version identifies the handler among those of its type. Index sets it.
+	Version string
+	// Previous has the type's previous handlers, in the order of their registration. Index sets it in the current one.
+	Previous []*Handler
+
 	Unquotes bool // if the payload is a string that holds a JSON object, the handler decodes that object
 
 	// Workflow, if set, decides which steps run. Steps then lists those known in advance, if any.
@@ -93,6 +102,7 @@ type Step struct {
 
 	Unread    bool // no later step reads Result.Value, so a large one is not stored
 	Unmetered bool // the type's rate limits do not count the step's requests
+	Previous  bool // the step is a previous handler's; the worker sets it
 
 	// These fields apply only to a workflow's steps.
 	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow

@@ -114,5 +114,8 @@ func (s Step) Group() string {
 		return "send:" + s.Entity // cannot equal a group returned below, because those contain no colon
 	}
 	group, _, _ := strings.Cut(s.Name, ":")
+	if s.Previous { // the outage of a retired downstream must not hold back new tasks
+		return "previous:" + group
+	}
 	return group
 }

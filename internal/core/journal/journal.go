@@ -30,6 +30,9 @@ import (
 type Journal struct {
 	// Plan describes the handler that ran the task last, so that a changed handler is detected (claim/C11).
 	Plan Plan `json:",embed"`
+	// HandlerVersion is the handler.Handler.Version that has last advanced the task (claim/C55). Release 0.8.0 neither
+	// sets nor updates it.
+	HandlerVersion string `json:"handler,omitzero"`
 	// Steps has the results of the finished steps, for a handler with a fixed list of steps. A workflow uses
 	// Workflow.Entries instead.
 	Steps Steps `json:"steps,omitzero"`

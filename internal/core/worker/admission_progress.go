@@ -55,7 +55,7 @@ func (a *attempt) LastCall(ctx context.Context, by time.Time) (time.Time, error)
 	// A task's first message precedes its first call. So most tasks need no read, if their key window is declared.
 	first := a.task.Run <= 1 && !a.task.Resent
 	earliest := a.delivery.OriginalEnqueuedAt.Add(a.keyWindow.Usable() - a.lastCallLead(a.handler.Timeout()))
-	if a.handler.Workflow == nil && (a.keyWindow.Length == 0 || first && earliest.After(by)) {
+	if a.handler.Workflow == nil && len(a.handler.Previous) == 0 && (a.keyWindow.Length == 0 || first && earliest.After(by)) {
 		return time.Time{}, nil
 	}
 	c, err := a.PreviewClaim(ctx)

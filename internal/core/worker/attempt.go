@@ -20,7 +20,7 @@ type attempt struct {
 	*Worker
 	delivery  delivery.Delivery
 	task      Task
-	handler   *handler.Handler  // nil if this worker has none for the type
+	handler   *handler.Handler  // nil if this worker has none for the type; acquire may replace it with a previous one
 	keyWindow journal.KeyWindow // the key window that the handler's steps share; in a workflow, each step has its own
 	times     times
 
@@ -63,13 +63,19 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 		return a
 	}
 	a.times.stated.Length = a.handler.Deadline
-	a.keyWindow.Length = a.handler.KeyWindow()
-	for _, step := range a.handler.Steps {
+	a.keyWindow = w.keyWindowOf(a.handler)
+	return a
+}
+
+// keyWindowOf returns the key window that the steps of h share.
+func (w *Worker) keyWindowOf(h *handler.Handler) journal.KeyWindow {
+	window := journal.KeyWindow{Length: h.KeyWindow()}
+	for _, step := range h.Steps {
 		if step.HasKey() { // the whole call must fit into the key window
-			a.keyWindow.Margin = max(a.keyWindow.Margin, w.KeyWindowMargin+step.Timeout)
+			window.Margin = max(window.Margin, w.KeyWindowMargin+step.Timeout)
 		}
 	}
-	return a
+	return window
 }
 
 // duplicateWait is how long a duplicate delivery waits for the same task to finish in this process.
@@ -110,6 +116,9 @@ func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
 	if id, ok := state.Claim.FirstMessageID(); ok && a.task.Origin != nil && id != a.task.Origin.MessageID {
 		a.firstID = &id
 	}
+	if state.Kind == claim.Acquired {
+		a.use(a.candidates()[0])
+	}
 	return state, err
 }
 
@@ -125,11 +134,11 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
 	}
 	if a.handler != nil {
-		req.Handler = claim.Handler{Plan: journal.PlanOf(a.handler.Steps), KeyWindow: a.keyWindow, Timeout: a.handler.Timeout()}
+		req.Handler, req.Previous = a.declared(a.handler), a.declaredPrevious(a.handler)
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
 	if a.flow != nil {
-		req.Handler = a.flow.firstStep()
+		a.flow.declareFirstStep(&req.Handler)
 	}
 	return req
 }

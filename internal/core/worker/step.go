@@ -53,6 +53,7 @@ type position struct {
 func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) journal.Decision {
 	var o journal.Observation
 	before := a.lease.Claim().Journal
+	step.Previous = a.handler.IsPrevious
 	if r, finished := before.Steps[step.Name]; finished {
 		if d := a.loadValue(ctx, step.Name, r.Large); d.Action != journal.Continue {
 			return d

@@ -23,7 +23,7 @@ type Worker struct {
 	Decode        func(context.Context, delivery.Delivery) (Task, error) // DecodeTask, or the decoder of an existing queue
 	Claims        *claim.Manager
 	ExclusiveKeys *exclusive.Keys                                    // for tasks that exclude each other
-	Handlers      map[string]*handler.Handler                        // by task type
+	Handlers      map[string]*handler.Handler                        // the current ones, by task type
 	Publish       func(ctx context.Context, m message.Message) error // nil: no events are published
 
 	// Middleware surrounds every call, poll and lookup. The first is the outermost.

@@ -59,14 +59,17 @@ func (a *attempt) startWorkflow() *flow {
 	return f
 }
 
-// firstStep returns the description of the handler to store in a new claim. The description names the workflow's
-// first step, if the function begins with a valid step.
-func (f *flow) firstStep() claim.Handler {
-	step := storable(f.event.Step)
-	if f.event.Kind != handler.AskStep || f.invalid(step) != "" {
-		return claim.Handler{Plan: journal.NoStep()}
+// declareFirstStep adds the workflow's first step to h, for a new claim, if the function begins with a valid step.
+func (f *flow) declareFirstStep(h *claim.Handler) {
+	if step := storable(f.event.Step); f.event.Kind == handler.AskStep && f.invalid(step) == "" {
+		h.Plan, h.KeyWindow, h.Timeout = journal.NextStep(step, 0), f.windowOf(step), step.Timeout
 	}
-	return claim.Handler{Plan: journal.NextStep(step, 0), KeyWindow: f.windowOf(step), Timeout: step.Timeout}
+}
+
+// leave ends this run of the workflow function.
+func (f *flow) leave() {
+	f.reporter.End() // before the function's deferred calls run
+	f.function.Leave()
 }
 
 // runWorkflow carries out the steps and waits that the workflow function requests, round after round. It returns the
@@ -84,19 +87,23 @@ func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 
 // runRound runs one round of the workflow. If the workflow function requests steps that differ from the journal,
 // runRound reruns the function with some of its Patched calls inverted, to find a branch that matches.
-// It returns the decision "proceed" if the next round is to run at once.
+// It then tries the other candidates likewise. It returns the decision "proceed" if the next round is to run at once.
 func (a *attempt) runRound(ctx context.Context) journal.Decision {
-	d := a.runFunction(ctx, nil)
-	first := a.flow
-	if first.mismatch == "" {
-		return d
-	}
-	for inverted := range a.otherBranches() {
-		if d = a.runFunction(ctx, inverted); a.flow.matched && a.flow.mismatch == "" {
+	var preferred *flow
+	for _, h := range a.candidates() {
+		a.use(h)
+		d := a.runFunction(ctx, nil)
+		if a.flow.mismatch == "" {
 			return d
 		}
+		preferred = cmp.Or(preferred, a.flow)
+		for inverted := range a.otherBranches() {
+			if d = a.runFunction(ctx, inverted); a.flow.matched && a.flow.mismatch == "" {
+				return d
+			}
+		}
 	}
-	return first.awaitOtherCode()
+	return preferred.awaitOtherCode()
 }
 
 // runFunction runs the workflow function once from its start. In this run, Workflow.Patched returns the opposite for
@@ -105,8 +112,7 @@ func (a *attempt) runFunction(ctx context.Context, inverted []string) journal.De
 	// attempt.acquire has already started the workflow function, with the first round's payload. Start it again if an
 	// earlier call of runFunction has advanced it, if it has seen a resend's id, or if the task is in a later round.
 	if a.flow.served || a.firstID != nil || a.lease.Claim().Rounds.Ended > 0 {
-		a.flow.reporter.End() // before the function's deferred calls run
-		a.flow.function.Leave()
+		a.flow.leave()
 		a.flow = a.startWorkflow()
 	}
 	f := a.flow
@@ -276,6 +282,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	is := plan.Steps[0]
 	switch same := pending && was.Name == is.Name && was.Kind == is.Kind && was.Digest == is.Digest && current.Plan.Idempotent == plan.Idempotent; {
 	case same && was.AtLeastOnce == is.AtLeastOnce:
+		f.keepVersion()
 		f.lease.Stage(func(c *claim.Claim) {
 			c.ContinueStep(plan, at.keyWindow, step.Timeout)
 			c.Workflow.Later = step.Later
@@ -285,6 +292,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 		return f.changed("%s may have been applied, and the workflow function now declares it with another version or idempotency", describe(was.Name, was.Kind))
 	}
 	undoing := f.undoing
+	f.keepVersion()
 	f.lease.Stage(func(c *claim.Claim) {
 		c.BeginStep(plan, at.keyWindow, step.Timeout, now)
 		c.Workflow.Later, c.Workflow.Undoing = step.Later, cmp.Or(c.Workflow.Undoing, undoing)
@@ -298,6 +306,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 // append adds an entry to the journal, to be saved with the claim's next write, and advances f.at past it.
 func (f *flow) append(e journal.Entry) {
 	e.At = f.delivery.BrokerNow().Unix()
+	f.keepVersion()
 	f.lease.Stage(func(c *claim.Claim) { c.Record(e) })
 	f.at = len(f.entries())
 }

@@ -77,9 +77,9 @@ func (f *flow) changed(format string, args ...any) journal.Decision {
 // for a result.
 func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
-	description := f.mismatch + ": run a worker with the previous code and stop the others"
+	description := f.mismatch + ": " + claim.DeployPrevious
 	if patch := f.unaskedPatch(); patch != "" {
-		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks, so run a worker with the code that has it and stop the others", f.mismatch, patch)
+		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks: %s", f.mismatch, patch, claim.DeployPrevious)
 	} else if len(f.handler.Steps) == 0 { // a workflow with a declared list of steps cannot call Patched
 		description += ", or guard the change with Patched"
 	}

@@ -132,6 +132,7 @@ func (f *flow) suspend(ctx context.Context, w journal.Timer, now time.Time) jour
 	if err := f.prepareWakeUp(ctx, w, now); err != nil {
 		return retryWait(err)
 	}
+	f.keepVersion()
 	f.lease.Stage(func(c *claim.Claim) { c.Suspend(w, f.Claims.Policy, now) })
 	f.lease.Extend(w.Until.Add(f.handler.DeadlineLength()))
 	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{

@@ -80,6 +80,8 @@ type Setup struct {
 	// KeyWindows has each type's shortest key window in seconds, or 0 if no step has a key. It omits a workflow that
 	// chooses its steps as it runs.
 	KeyWindows map[string]float64 `json:"keyWindowSeconds,omitempty"`
+	// Succeeding has the version of the current handler, for each type that also has a previous one.
+	Succeeding map[string]string `json:"succeeding,omitempty"`
 	// Exclusive has the types whose handlers have an exclusive key, sorted. A registration of release 0.7.0 lacks it.
 	Exclusive []string `json:"exclusive,omitempty"`
 	// Remembers is set if the worker remembers keys for good. It does not with -forget, or in release 0.8.0.

@@ -40,7 +40,8 @@ worker by its registration. If the database also has an orchestrator, pass the s
 
 doctor also reports whether each worker may send to the destinations of its -send-to,
 and warns of a consumer that is registered from two namespaces. A late schedule is broken,
-and one that waits, as for a pause or its previous task, gets a warning.
+and one that waits, as for a pause or its previous task, gets a warning. So does a
+previous handler that no task needs any more.
 
 Requires Azure Service Bus Data Owner and read access to Cosmos DB. With --config,
 doctor checks a Service Bus emulator configuration file instead.`,
@@ -196,6 +197,7 @@ func (a *app) doctorDeployment(ctx context.Context) error {
 		d.addRegistered(fleet, source)
 		d.addSchedules(ctx, db, fleet, source)
 		d.addBlockedKeys(ctx, a, db, fleet, source)
+		d.addPreviousHandlers(ctx, db, fleet, source)
 	}
 	return a.printFindings(d)
 }

@@ -47,6 +47,7 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 		d.addIdentity(ctx, a, db, w.Fleet, w.Entity())
 		d.addSchedules(ctx, db, w.Fleet, w.Entity())
 		d.addBlockedKeys(ctx, a, db, w.Fleet, w.Entity())
+		d.addPreviousHandlers(ctx, db, w.Fleet, w.Entity())
 	}
 	summary := fmt.Sprintf("doctor: %d checks of %d entities and containers%s", len(d.findings), len(d.checked), notChecked(d.findings))
 	if err := a.printChecks(d.findings, summary, "correct the listed settings; see docs/reference/queue-rules.md"); err != nil || len(d.checked) > 0 {

@@ -59,6 +59,9 @@ For each schedule, the command prints the next three times in the schedule's zon
 			}{Warnings: loaded.Warnings, Upcoming: map[string]cron.Upcoming{}}
 			var schedules [][]string
 			for _, h := range loaded.Handlers {
+				if h.IsPrevious {
+					continue
+				}
 				report.Types = append(report.Types, h.Type)
 				if h.Schedule != nil {
 					times, _ := cron.Parse(h.Schedule.Expression(), h.Schedule.Zone) // Load has validated it
@@ -125,7 +128,7 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 	if err != nil {
 		return command.Failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
 	}
-	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType })
+	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType && !d.Previous })
 	if i < 0 {
 		return command.Usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
 	}

@@ -20,26 +20,22 @@ import (
 	"oneeffect/internal/wiring/process"
 )
 
-// loadHandlers returns the Go and YAML handlers by task type.
+// loadHandlers returns the current Go and YAML handlers by task type.
 func (c *Config) loadHandlers(loaded yamlhandler.Loaded) (map[string]*handler.Handler, error) {
 	var all []*handler.Handler
-	var errs []error
 	for _, h := range c.Handlers {
 		all = append(all, h.WithDefaults())
 	}
-	handlers := map[string]*handler.Handler{}
-	for _, h := range append(all, loaded.Handlers...) {
-		if handlers[h.Type] != nil {
-			errs = append(errs, fmt.Errorf("task type %s has more than one handler: remove one", h.Type))
-		}
-		if handlers[h.Type] = h; c.Instrument != nil {
+	all = append(all, loaded.Handlers...)
+	if len(all)+len(c.Projections) == 0 {
+		return nil, errors.New("the worker has no handlers: register one in Go, or set -handlers to a YAML file")
+	}
+	if c.Instrument != nil {
+		for _, h := range all {
 			c.Instrument(h)
 		}
 	}
-	if len(handlers)+len(c.Projections) == 0 {
-		errs = append(errs, errors.New("the worker has no handlers: register one in Go, or set -handlers to a YAML file"))
-	}
-	return handlers, errors.Join(errs...)
+	return handler.Index(all)
 }
 
 // loadYAML loads the handlers file, if there is one, and logs its warnings.

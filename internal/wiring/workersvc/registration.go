@@ -23,8 +23,14 @@ func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool)
 		switch {
 		case h.Exclusive != nil:
 			setup.Requires[name] = registry.RequiresExclusive
-		case h.Workflow != nil:
+		case slices.ContainsFunc(h.Versions(), func(v *handler.Handler) bool { return v.Workflow != nil }):
 			setup.Requires[name] = registry.RequiresWorkflow
+		}
+		if len(h.Previous) > 0 {
+			if setup.Succeeding == nil {
+				setup.Succeeding = map[string]string{}
+			}
+			setup.Succeeding[name] = h.Version
 		}
 		if h.StepTimeout == 0 {
 			setup.KeyWindows[name] = h.KeyWindow().Seconds()

@@ -195,7 +195,9 @@ func (t Tasks) source(ctx context.Context, conns process.Connections, verb strin
 func (t Tasks) useRegistrations(ctx context.Context, conns process.Connections, source *queues.Source, verb string) (err error) {
 	c, handlers := t.cfg, map[string]*handler.Handler{}
 	for _, h := range c.Handlers {
-		handlers[h.Type] = h
+		if !h.IsPrevious {
+			handlers[h.Type] = h
+		}
 	}
 	if source.Fleet, err = conns.Cosmos.Fleet(ctx); err != nil {
 		return err

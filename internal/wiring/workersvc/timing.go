@@ -90,8 +90,11 @@ func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handle
 // declarations returns the handler settings that package constraints validates, such as timeouts and retry limits,
 // sorted by task type.
 func declarations(handlers map[string]*handler.Handler) (all []constraints.Handler) {
+	var versions []*handler.Handler
 	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
-		h := handlers[taskType]
+		versions = append(versions, handlers[taskType].Versions()...)
+	}
+	for _, h := range versions {
 		repeatsWithoutKey := slices.ContainsFunc(h.Steps, func(s handler.Step) bool { return s.AtLeastOnce || s.ReadOnly })
 		all = append(all, constraints.Handler{
 			Type: h.Type, Keyed: h.Idempotent(), AtLeastOnce: repeatsWithoutKey, DefaultAttempts: !h.Retry.Declared,
