@@ -33,7 +33,7 @@ type method func(context.Context, handler.Call, *httpcall.Call) handler.Outcome
 // that m makes. The wrapper also redacts URLs from the outcome.
 func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 	return func(ctx context.Context, c handler.Call) (o handler.Outcome) {
-		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce, Trial: c.Trial})
+		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce, Trial: c.Trial, Key: c.Key, Places: c.Places})
 		defer func() {
 			requests.End(o)
 			// If m panicked, panic again with the URLs in the text redacted, because the worker logs that text. The
@@ -51,6 +51,7 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 			d.refused.Store(requests.Refusal())
 		}
 		d.worker.warnings.logNew(ctx, d.worker.log, c, requests.Warnings())
+		o = requests.Placed(o)
 		o.Sent = requests.Sent()
 		o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
 		return o

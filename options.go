@@ -214,6 +214,9 @@ func RetryIfNotApplied() Option {
 // Suppose that a charge times out, and you then deploy a handler that calls another endpoint. That endpoint may not
 // know the key, so a retry could charge the customer again. With a new version, only the original handler retries a
 // task that may already have called. Keep it registered with [Previous] until those tasks have finished.
+//
+// Without a new version, the worker still stops a retry that sends its key to another host or path through
+// [Task.HTTPClient]. It cannot do so if a worker was killed during the step's first call, or if only the body changes.
 func WithVersion(version string) Option {
 	return func(o *options) { o.digest = message.PlanDigest(version) }
 }

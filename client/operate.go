@@ -34,6 +34,11 @@ type ReplayOptions struct {
 	// succeeds and finds nothing. It excludes the other options. See Eligibility.IfNotFoundAllowed.
 	IfNotFound bool
 
+	// SameDownstream repeats a call with an unknown outcome although its host or path has changed: see Eligibility.Moved.
+	// Set it only if the downstream was renamed, because another system would charge the customer again. It excludes
+	// the other options.
+	SameDownstream bool
+
 	// ForgetSignals is required with Payload if the workflow has received a signal: see Eligibility.Signalled. The
 	// workflow then starts over as if it had received none, and could pay what a signal has withdrawn.
 	ForgetSignals bool
@@ -93,7 +98,7 @@ func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) er
 }
 
 func (o ReplayOptions) request(path string) request {
-	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey, IfNotFound: o.IfNotFound, ForgetSignals: o.ForgetSignals}
+	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey, IfNotFound: o.IfNotFound, SameDownstream: o.SameDownstream, ForgetSignals: o.ForgetSignals}
 	if len(o.Payload) > 0 {
 		body.Payload = o.Payload
 	}

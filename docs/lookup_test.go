@@ -140,6 +140,7 @@ var limitConstants = map[string]string{
 	"Replay delay (`-replay-settle`)":                          "claim.DefaultReplayDelay",
 	"Retention of an early cancel or an early signal":          "claim.EarlyRetention",
 	"Wait for a changed handler":                               "claim.HandlerWait message.DefaultDeadline",
+	"Wait of a call that has moved":                            "claim.HandlerWait",
 	"Wait for an exclusive key":                                "message.DefaultDeadline",
 	"Lateness of a task's message":                             "claim.OverdueAfter",
 	"Lateness of a schedule's time":                            "schedule.MaxLate",

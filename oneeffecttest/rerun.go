@@ -28,7 +28,7 @@ func mismatch(c claim.Claim) error {
 	if why := c.WaitingFor(); why != nil && why.Reason == claim.WaitHandlerChanged {
 		description = why.Description
 	}
-	if c.Workflow == nil || description == "" {
+	if c.Workflow == nil || description == "" || !c.Pending.MovedAt.IsZero() {
 		return nil
 	}
 	description, _, _ = strings.Cut(description, ": "+claim.DeployPrevious)

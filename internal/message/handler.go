@@ -41,6 +41,10 @@ func hashParts(parts []string) []byte {
 
 // Call is the input with which a handler makes one downstream request.
 type Call struct {
+	// Places, if any, are where an earlier call with an unknown outcome has sent its idempotency keys. The first request
+	// with a key must go to one of them.
+	Places []string
+
 	Key     string // the idempotency key; empty for a non-idempotent step
 	Task    string // the execution id, for logs and traces; do not use it as an idempotency key
 	Type    string

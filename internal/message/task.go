@@ -14,21 +14,22 @@ const TaskLifetime = 21 * 24 * time.Hour
 // Task requests one run of an execution. The execution id is also the claim's key, the
 // downstream's idempotency key and the correlation id of every related message.
 type Task struct {
-	ExecutionID   string         `json:"taskExecutionId"`
-	Run           int            `json:"run"`           // 1, plus one for each replay
-	Type          string         `json:"type"`          // chooses the handler
-	Payload       jsontext.Value `json:"payload"`       // opaque to the worker
-	ExecutionETag string         `json:"executionEtag"` // the worker copies this ETag to its Completed or Failed event, which usually saves the orchestrator a read
-	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
-	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
-	Asserted      bool           `json:"asserted,omitzero"`
-	IfNotFound    bool           `json:"ifNotFound,omitzero"`      // this run repeats a call with an unknown outcome if the step's lookup finds nothing
-	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, unless an earlier call may have been applied
-	RepairedIn    int            `json:"repairedIn,omitzero"`      // the run in which an operator replaced the payload; the claim may not record that repair yet
-	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution's id, which the worker copies to its event
-	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
-	Signals       int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when the wake-up was sent
-	Unknown       jsontext.Value `json:",embed"`
+	ExecutionID    string         `json:"taskExecutionId"`
+	Run            int            `json:"run"`           // 1, plus one for each replay
+	Type           string         `json:"type"`          // chooses the handler
+	Payload        jsontext.Value `json:"payload"`       // opaque to the worker
+	ExecutionETag  string         `json:"executionEtag"` // the worker copies this ETag to its Completed or Failed event, which usually saves the orchestrator a read
+	Deadline       time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
+	NotAfter       time.Time      `json:"notAfter"`      // no worker runs the task after this time
+	Asserted       bool           `json:"asserted,omitzero"`
+	IfNotFound     bool           `json:"ifNotFound,omitzero"`      // this run repeats a call with an unknown outcome if the step's lookup finds nothing
+	SameDownstream bool           `json:"sameDownstream,omitzero"`  // this run may repeat a call with an unknown outcome at another host or path
+	NewKey         bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, unless an earlier call may have been applied
+	RepairedIn     int            `json:"repairedIn,omitzero"`      // the run in which an operator replaced the payload; the claim may not record that repair yet
+	Orchestration  string         `json:"orchestrationId,omitzero"` // the parent execution's id, which the worker copies to its event
+	Resent         bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
+	Signals        int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when the wake-up was sent
+	Unknown        jsontext.Value `json:",embed"`
 }
 
 // Message encodes the task. id is a TaskMessageID or CopyMessageID.

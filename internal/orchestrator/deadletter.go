@@ -42,11 +42,11 @@ func (s taskSource) Find(ctx context.Context, id string) (deadletter.Record, err
 	return r, err
 }
 
-func (s taskSource) Replay(ctx context.Context, t deadletter.Task, by execution.Operator, ifNotFound bool) error {
+func (s taskSource) Replay(ctx context.Context, t deadletter.Task, by execution.Operator, options deadletter.ReplayOptions) error {
 	if err := s.o.pace(ctx, 1); err != nil {
 		return err
 	}
-	_, err := s.o.startReplay(ctx, t.ExecutionID, by, judgedVersion(t), ReplayOptions{IfNotFound: ifNotFound})
+	_, err := s.o.startReplay(ctx, t.ExecutionID, by, judgedVersion(t), ReplayOptions{IfNotFound: options.IfNotFound, SameDownstream: options.SameDownstream})
 	return err
 }
 

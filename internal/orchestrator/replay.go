@@ -18,6 +18,7 @@ import (
 type ReplayOptions struct {
 	AssertNothingApplied bool
 	IfNotFound           bool // call again only if the step's lookup finds nothing; excludes the other options
+	SameDownstream       bool // repeat a call in doubt although its host or path has changed; excludes the other options
 	NewKey               bool
 	Payload              jsontext.Value // if set, it replaces the payload (claim/C20)
 	ForgetSignals        bool           // accept that the workflow starts over without its signals (deadletter/O13)
@@ -47,6 +48,9 @@ func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.
 			r, err := o.ReplayRecord(ctx, current, c, now)
 			if err != nil {
 				return execution.Change{}, 0, err
+			}
+			if req.SameDownstream && (req.AssertNothingApplied || req.IfNotFound || req.NewKey || req.Payload != nil) {
+				return execution.Change{}, execution.Refusal, deadletter.ErrSameDownstreamAlone
 			}
 			if req.IfNotFound {
 				return decideIfNotFound(r, by, req)
@@ -124,6 +128,9 @@ func decideReplay(r deadletter.Record, by execution.Operator, req ReplayOptions)
 	case req.NewKey && decision == execution.Transition:
 		change.Reopened.NewKey = true
 		change.Note.What += ", under a new key"
+	case req.SameDownstream && decision == execution.Transition:
+		change.Reopened.SameDownstream = true
+		change.Note.What += ", at the same downstream"
 	}
 	return change, decision, err
 }

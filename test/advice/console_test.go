@@ -56,6 +56,9 @@ func (o *operator) findForm(a advised, earlier []string) (submit func()) {
 	if n := strings.Count(strings.Join(earlier, "\n"), ": taskctl resolve "); n > 0 && a.do == advice.Resolve {
 		id = fmt.Sprint(id, "-", n)
 	}
+	if a.when == advice.OnlyRenamed { // it follows the plain replay
+		id += "-1"
+	}
 	if id == "" {
 		return nil
 	} else if a.when == advice.NotReceived {

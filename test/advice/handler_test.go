@@ -1,6 +1,7 @@
 package advice_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -27,6 +28,7 @@ var taskTypes = []string{"order", "item", "part"}
 //	@a   a wait for the signal a
 //	~a   a sleep of a minute
 //	*a   a step that runs one child of the next type
+//	a>b  step a, sent to the host b
 //	.    return an error
 //
 // One step is registered with Handle, several with HandleSteps, and anything else as a workflow.
@@ -82,7 +84,10 @@ func interpret(wf *oneeffect.Workflow[order], words []string) (last result, err 
 	return last, err
 }
 
-func nameOf(word string) string { return strings.TrimLeft(word, "!=^-?|@~*") }
+func nameOf(word string) string {
+	name, _, _ := strings.Cut(strings.TrimLeft(word, "!=^-?|@~*"), ">")
+	return name
+}
 
 func idempotency(word string) oneeffect.Idempotency {
 	if strings.Contains(word, "!") {
@@ -96,6 +101,7 @@ func idempotency(word string) oneeffect.Idempotency {
 
 func call(word, undoes string) func(context.Context, task) (result, error) {
 	return func(ctx context.Context, t task) (result, error) {
-		return oneeffect.PostJSON[result](ctx, t, "https://downstream.example/"+nameOf(word), request{t.Payload, undoes})
+		_, host, _ := strings.Cut(word, ">")
+		return oneeffect.PostJSON[result](ctx, t, "https://"+cmp.Or(host, "downstream")+".example/"+nameOf(word), request{t.Payload, undoes})
 	}
 }

@@ -144,6 +144,18 @@ var rows = []row{
 		deploy("charge ~nap ship"), step("ship", rejects), placed, pass(time.Minute), deploy("check ~nap ship"), fixed, follow(CauseFixed, Replay),
 		follow(HandlerRestored, Replay, deploy("charge ~nap ship")),
 	}, completed, "charge ship"},
+	{"host renamed", onBoth, story{
+		with(oneeffect.WithAttempts(1)), deploy("charge"), step("charge", losesResponse), placed, deploy("charge>renamed"),
+		run("taskctl dead-letters replay --all --reason fixed"), follow(OnlyRenamed, Replay),
+	}, completed, "charge"},
+	{"host renamed, in bulk", onBoth, story{
+		with(oneeffect.WithAttempts(1)), deploy("=check charge"), step("charge", losesResponse), placed, deploy("=check charge>renamed"),
+		run("taskctl dead-letters replay --all --reason fixed"), run("taskctl dead-letters replay --all --same-downstream --reason renamed"),
+	}, completed, "check charge"},
+	{"host moved", onBoth, story{
+		with(oneeffect.WithAttempts(1)), deploy("charge"), step("charge", losesResponse), placed, deploy("charge>other"),
+		run("taskctl dead-letters replay --all --reason fixed"), follow(HandlerRestored, Replay, deploy("charge")),
+	}, completed, "charge"},
 	{"handler changed, done by hand", onBoth, story{
 		deploy("charge ~nap ship"), step("ship", rejects), placed, pass(time.Minute), deploy("check ~nap ship"), fixed, follow(CauseFixed, Replay),
 		follow(AllDone, Resolve, byHand("ship")),

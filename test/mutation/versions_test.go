@@ -12,4 +12,14 @@ var versionMutants = []mutant{
 		`if c.beforeFirstStep() {`, `if c.beforeFirstStep() && c.Workflow == nil {`,
 		"core/claim.TestCandidates_PrefersTheTasksOwnHandler",
 	},
+	{
+		"W30", "a changed variable replaces the place of a call in doubt", "core/journal/plan.go",
+		`p = j.KeepingPlace(p)`, `_ = j.KeepingPlace(p)`,
+		"core/claim.TestAdopt_KeepsThePlaceOfACallInDoubt",
+	},
+	{
+		"W30", "the places of an earlier step park a later one", "core/claim/place.go",
+		` && p.Call == c.pendingCall() {`, ` {`,
+		"core/claim.TestPlacesInDoubt_EndWithTheirDoubt",
+	},
 }

@@ -230,6 +230,9 @@ func patchFor(change execution.Change) (p conditionalPatch) {
 		if r.IfNotFound {
 			p.set("/ifNotFoundRun", r.Run)
 		}
+		if r.SameDownstream {
+			p.set("/sameDownstreamRun", r.Run)
+		}
 		if r.Repairs != nil {
 			p.set("/repairs", r.Repairs)
 		}

@@ -19,6 +19,9 @@ type Step struct {
 	Name       string // identifies the step; calls with the same Name share a circuit breaker
 	AtMostOnce bool
 	Trial      bool // the call tests a downstream that has failed, so it uses new connections
+
+	Key    string   // the idempotency key of a Go handler's step, if it has one
+	Places []string // see message.Call.Places
 }
 
 // Call is one invocation of a handler: a call, poll, lookup or health check.
@@ -37,6 +40,7 @@ type Call struct {
 	warnings []string
 	effect   handler.Sent // host and key of the newest request that may have an effect, preferring one with a key
 
+	places    places
 	bodies    firstUses[fingerprint]
 	askedKeys firstUses[string] // the Idempotency-Key headers that were passed to PostJSON
 }
@@ -153,9 +157,9 @@ type record struct {
 	entry entry
 }
 
-// start records that the call is about to send r. It returns false if r is a repeat that the call must not send.
+// start records that the call is about to send r. It returns an error if r is a repeat that the call must not send.
 // The argument "own" is false if r may belong to another call.
-func (c *Call) start(r *request, own bool) (*record, bool) {
+func (c *Call) start(r *request, own bool) (*record, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// Block a repeat of a request whose outcome is unknown. A match with a request that is still in flight counts only
@@ -164,7 +168,10 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
 		c.evidence.blockRepeat()
 		c.report.noteRefused()
-		return nil, false
+		return nil, errRepeat
+	}
+	if own && r.effectful && !c.places.admit(r, c.step) {
+		return nil, errMoved
 	}
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)
 	if own && r.custom {
@@ -176,7 +183,7 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.URL.Host} // only the host: the path may be secret
 		}
 	}
-	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
+	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, nil
 }
 
 // finish records the request's result. The argument "health" states whether the result counts for this call's

@@ -33,7 +33,8 @@ type request struct {
 	custom     bool // a Go handler sent it, and interprets its response
 	resendable bool // net/http may resend it
 	identity   fingerprint
-	exact      bool // the fingerprint in identity covers the whole body
+	start      []byte // the start of a Go handler's body
+	exact      bool   // the fingerprint in identity covers the whole body
 }
 
 // newRequest copies r. If it fails, it has closed r's body.
@@ -57,7 +58,7 @@ func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, erro
 	}
 	// The error can be ignored: an invalid Content-Type yields no parameters, and so no boundary.
 	mediaType, params, _ := mime.ParseMediaType(q.Header.Get("Content-Type"))
-	q.effectful = !RequestsToken(q.URL, mediaType, body)
+	q.effectful, q.start = !RequestsToken(q.URL, mediaType, body), body
 	if boundary := params["boundary"]; boundary != "" { // ignore a multipart boundary, which is random
 		body = bytes.ReplaceAll(body, []byte(boundary), nil)
 	}

@@ -154,16 +154,16 @@ func (t *Transport) send(original *http.Request, by owners) (*http.Response, err
 var errRepeat = errors.New("request not sent: it repeats one whose outcome is unknown, and the handler is at-most-once: turn off retries in the handler and its SDK")
 
 // admit records the HTTP request r in each handler call that may have sent it. It fails if r would repeat an
-// at-most-once call's request whose outcome is unknown (httpcall/H3).
+// at-most-once call's request whose outcome is unknown (httpcall/H3), or any such call at another place (worker/W30).
 func admit(r *request, by owners) ([]*record, error) {
 	records := make([]*record, 0, len(by.calls))
 	for _, call := range by.calls {
-		record, ok := call.start(r, by.certain)
-		if !ok {
+		record, err := call.start(r, by.certain)
+		if err != nil {
 			for _, started := range records {
 				started.finish(result{}, false)
 			}
-			return nil, errRepeat
+			return nil, err
 		}
 		records = append(records, record)
 	}

@@ -88,6 +88,9 @@ func (h *caller) step() handler.Step {
 		Call:           h.wrap(h.call), Probe: h.probe,
 		Route: h.route, Unread: !h.valueRead,
 	}
+	if variable.MatchString(d.secrets.address) && !d.AtLeastOnce && !d.ReadOnly {
+		s.Place = handler.PlaceOf(h.origin)
+	}
 	if d.expects != nil {
 		s.Expects = d.expects.Example(true)
 	}

@@ -78,6 +78,8 @@ type Claim struct {
 	// ConflictFence is the fence of the attempt that released the claim last, if the pending step's only doubt was then a
 	// first 409. Any other attempt makes it obsolete, so read it through DoubtsOnlyConflict.
 	ConflictFence int64 `json:"conflictFence,omitzero"`
+	// Places has where a Go handler's call in doubt went. It may be outdated, so read it through PlacesInDoubt.
+	Places *Places `json:"places,omitzero"`
 	// Result is the task's result, once it is COMPLETED.
 	Result *Result `json:"result,omitzero"`
 

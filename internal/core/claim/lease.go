@@ -54,7 +54,8 @@ type Lease struct {
 	warning  string
 	progress progress.Update // saved with every write
 	deadline time.Time
-	ruledOut bool // set by RuleOutEarlierCalls
+	ruledOut bool    // set by RuleOutEarlierCalls
+	places   *Places // set by NotePlaces
 	onCancel func()
 }
 
@@ -237,7 +238,7 @@ func (l *Lease) annotated() Claim {
 		c.Attempts[n-1].Calls = slices.Clip(l.calls)
 	}
 	c.Warning = cmp.Or(l.warning, c.Warning, l.progress.Warning)
-	c.Progress = cmp.Or(l.progress.Value, c.Progress)
+	c.Progress, c.Places = cmp.Or(l.progress.Value, c.Progress), cmp.Or(l.places, c.Places)
 	c.LongAttachments = c.LongAttachments || l.attached.Load()
 	return c
 }

@@ -72,6 +72,9 @@ func (c *Claim) PermitsNewKey(asserted bool) bool {
 	return c.NewKeyAllowed() || asserted && c.StoredError()
 }
 
+// FailedAsMoved reports whether the task has failed because its call would have been repeated at another place. c may be nil.
+func (c *Claim) FailedAsMoved() bool { return c != nil && c.Status == StatusFailed && c.Failure.Moved }
+
 // shortCall is the longest call timeout for which the default replay delay is long enough; see ReplayDelay.
 const shortCall = 55 * time.Second
 
@@ -95,6 +98,10 @@ func reopen(old Claim, req *Request) Claim {
 	next.Pending, next.Exclusion.Stale = journal.Pending{}, old.HasStaleRead()
 	if next.Workflow != nil {
 		next.Edit().Replayed = true
+	}
+	if req.SameDownstream {
+		next.Places = nil
+		next.AllowAnyPlace()
 	}
 	if req.IfNotFound {
 		next.Pending = journal.Pending{IfNotFound: true, CallStarted: old.AtMostOnce(), Unrecorded: int(old.Fence), FirstCallAt: old.Pending.FirstCallAt}

@@ -46,13 +46,14 @@ type Identity struct {
 
 // Replay holds the run number that a message requests, and the options that an operator chose for that run.
 type Replay struct {
-	Run         int
-	Asserted    bool    // an operator asserts that nothing was applied
-	IfNotFound  bool    // an operator allows another call if the step's lookup finds nothing
-	NewKey      bool    // an operator requests a new idempotency key
-	Resubmitted bool    // another tool resent a dead letter, so no operator has seen whether a replay is safe
-	Repair      *Repair // set if the message's payload may replace the claim's; the entry to add to Claim.Repairs
-	Body        []byte  // the message's body as it was received, for the comparison with Claim.NextRepair
+	Run            int
+	Asserted       bool    // an operator asserts that nothing was applied
+	IfNotFound     bool    // an operator allows another call if the step's lookup finds nothing
+	SameDownstream bool    // an operator states that the handler's new address reaches the downstream of the call in doubt
+	NewKey         bool    // an operator requests a new idempotency key
+	Resubmitted    bool    // another tool resent a dead letter, so no operator has seen whether a replay is safe
+	Repair         *Repair // set if the message's payload may replace the claim's; the entry to add to Claim.Repairs
+	Body           []byte  // the message's body as it was received, for the comparison with Claim.NextRepair
 
 	Replayed *Replayed // set if an operator has replayed the message on an existing queue
 }

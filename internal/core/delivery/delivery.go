@@ -27,16 +27,17 @@ const (
 
 // Application properties that a replay adds to a message of an existing queue.
 const (
-	PropertyRun          = "oneeffect-run"
-	PropertyAsserted     = "oneeffect-asserted"
-	PropertyIfNotFound   = "oneeffect-if-not-found" // the run that may call if its lookup finds nothing
-	PropertyNewKey       = "oneeffect-new-key"
-	PropertyReplay       = "oneeffect-replay" // the id of the claim, a space, and a random id for this replay
-	PropertyReplayReason = "oneeffect-replay-reason"
-	PropertyReplayed     = "oneeffect-replayed" // a claim.Replayed as JSON; complete in itself, because an older taskctl copies it into the next replay
-	PropertyRepair       = "oneeffect-repair"   // the id of the claim whose payload the message replaces, or NoClaim
-	PropertyRepairedBy   = "oneeffect-repaired-by"
-	PropertyReplacedBody = "oneeffect-replaced-body" // the start of the body that a repair replaced
+	PropertyRun            = "oneeffect-run"
+	PropertyAsserted       = "oneeffect-asserted"
+	PropertyIfNotFound     = "oneeffect-if-not-found"    // the run that may call if its lookup finds nothing
+	PropertySameDownstream = "oneeffect-same-downstream" // the run that may repeat its call at another host or path
+	PropertyNewKey         = "oneeffect-new-key"
+	PropertyReplay         = "oneeffect-replay" // the id of the claim, a space, and a random id for this replay
+	PropertyReplayReason   = "oneeffect-replay-reason"
+	PropertyReplayed       = "oneeffect-replayed" // a claim.Replayed as JSON; complete in itself, because an older taskctl copies it into the next replay
+	PropertyRepair         = "oneeffect-repair"   // the id of the claim whose payload the message replaces, or NoClaim
+	PropertyRepairedBy     = "oneeffect-repaired-by"
+	PropertyReplacedBody   = "oneeffect-replaced-body" // the start of the body that a repair replaced
 )
 
 // Metadata is what a message carries in addition to its body. A scheduled retry has

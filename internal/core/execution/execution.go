@@ -66,6 +66,8 @@ type Execution struct {
 
 	// IfNotFoundRun is the newest run that may repeat a call if the step's lookup finds nothing.
 	IfNotFoundRun int `json:"ifNotFoundRun,omitzero"`
+	// SameDownstreamRun is the newest run that may repeat a call at another host or path.
+	SameDownstreamRun int `json:"sameDownstreamRun,omitzero"`
 
 	Key string `json:"key,omitzero"` // the idempotency key of the submission; see BusinessKey
 
@@ -119,7 +121,7 @@ func (e Execution) Task(run int, etag ETag) message.Task {
 	return message.Task{
 		ExecutionID: e.ExecutionID, Run: run, Type: e.Type, Payload: payload,
 		ExecutionETag: string(etag), Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
-		Orchestration: e.ParentID, NewKey: e.NewKey, IfNotFound: e.IfNotFoundRun == run, RepairedIn: repairedIn,
+		Orchestration: e.ParentID, NewKey: e.NewKey, IfNotFound: e.IfNotFoundRun == run, SameDownstream: e.SameDownstreamRun == run, RepairedIn: repairedIn,
 	}
 }
 

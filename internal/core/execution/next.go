@@ -38,7 +38,8 @@ type Reopened struct {
 	Asserted bool
 	NewKey   bool
 
-	IfNotFound bool // the run repeats a call with an unknown outcome if the step's lookup finds nothing
+	IfNotFound     bool // the run repeats a call with an unknown outcome if the step's lookup finds nothing
+	SameDownstream bool // the run may repeat such a call at another host or path
 
 	// Repairs and NotAfter are set if the new run has a replaced payload. The new repair is the last in Repairs.
 	Repairs  []Repair
@@ -162,6 +163,9 @@ func (e Execution) With(c Change) Execution {
 		}
 		if r.IfNotFound {
 			e.IfNotFoundRun = r.Run
+		}
+		if r.SameDownstream {
+			e.SameDownstreamRun = r.Run
 		}
 		if n := len(r.Repairs); n > 0 {
 			e.Repairs, e.Payload = r.Repairs, r.Repairs[n-1].After

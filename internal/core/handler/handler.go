@@ -132,6 +132,10 @@ type Step struct {
 	// AtLeastOnce and Digest are unchanged.
 	Digest string
 
+	// Place is a hash of the host, port and path of the step's URL, if variables can change them while Digest stays. It
+	// is empty for a step whose repeat is harmless.
+	Place string
+
 	Route Route
 	// Expects is an example of the step's JSON result, if later steps may read that result. A value that an operator
 	// supplies in a resolve is checked against it.

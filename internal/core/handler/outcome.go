@@ -26,6 +26,10 @@ type Outcome struct {
 
 	// Sent is the downstream and the key that the call actually used, if known. It takes precedence over Step.Route.
 	Sent Sent
+	// Places has a hash for each place to which a Go handler's call has sent an idempotency key, up to MaxPlaces+1.
+	Places []string
+	// Moved, with NotSent, means that the call would have repeated an earlier one at another place (worker/W30).
+	Moved bool
 }
 
 // Kind classifies an Outcome: Applied, NotApplied, Unknown or Accepted.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"oneeffect/internal/message"
@@ -54,7 +55,7 @@ type Sent struct {
 const KeyInMessageID = "MessageID"
 
 // Route is what is known about a step's call before it is made. The claim stores it, so that an operator can
-// look for the call if the worker dies. It does not affect how the task runs.
+// look for the call if the worker dies. Its host also shows whether the step has moved.
 type Route struct {
 	Sent         // Sent.Key is set only if it cannot be derived from the idempotency key and Form
 	Form KeyForm `json:"form,omitzero"` // the format in which the idempotency key is sent, such as quoted or as a UUID
@@ -96,4 +97,39 @@ func StorableSent(s Sent) Sent {
 	}
 	s.KeyIn, s.Downstream = message.Clip(s.KeyIn, maxSentText), message.Clip(s.Downstream, maxSentText)
 	return s
+}
+
+// MaxPlaces limits how many places a claim stores for one step. A step with more is repeated anywhere.
+const MaxPlaces = 16
+
+// PlaceOf returns a short hash of a URL's host, port and path, and of any further parts.
+func PlaceOf(u *url.URL, parts ...string) string {
+	return message.PlanDigest(append([]string{hostPort(u), u.Path}, parts...)...)[:shortDigest]
+}
+
+// hostPort returns the host of an HTTP URL in lower case, with its port or its scheme's.
+func hostPort(u *url.URL) string {
+	port := "80"
+	if u.Scheme == "https" {
+		port = "443"
+	}
+	return strings.ToLower(u.Hostname()) + ":" + cmp.Or(u.Port(), port)
+}
+
+// Host returns the hostPort of a YAML step's route, or "" for any other.
+func (r Route) Host() string {
+	_, address, _ := strings.Cut(r.Downstream, " ")
+	scheme, rest, _ := strings.Cut(address, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	if host == "" || strings.Contains(host, "{") {
+		return ""
+	}
+	return hostPort(&url.URL{Scheme: scheme, Host: host})
+}
+
+// Moved returns the outcome of a call that was not made, because its earlier call went to another place.
+func Moved() Outcome {
+	return Outcome{Kind: NotApplied, Cause: NotSent, Retry: Free, Moved: true, Report: Report{
+		Description: "downstream call skipped: an earlier call may have been applied, and went to another host or path, or had another idempotency key",
+	}}
 }

@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// versionLength is the number of hex digits in a Handler.Version. Every claim stores one, so it is short.
-const versionLength = 8
+// shortDigest is the number of hex digits in a handler's version or a place. Claims store them, so they are short.
+const shortDigest = 8
 
 // Index returns the current handlers by task type. It sets each handler's Version, adds the previous handlers to the
 // current one, and gives them its settings for the whole type.
@@ -50,5 +50,5 @@ func (h *Handler) digest() string {
 	for _, s := range h.Steps {
 		parts = append(parts, s.Name, s.Digest, fmt.Sprint(s.Idempotent, s.AtLeastOnce, s.ReadOnly))
 	}
-	return message.PlanDigest(parts...)[:versionLength]
+	return message.PlanDigest(parts...)[:shortDigest]
 }

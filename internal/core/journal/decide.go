@@ -91,7 +91,8 @@ type Pause struct {
 	Lookup         bool           // the next attempt looks up the effect
 	Postponed      bool           // this attempt skipped its lookup, which therefore does not count towards maxLookups
 	Suspended      bool           // the workflow sleeps or waits for a signal
-	HandlerChanged bool           // the workflow function differs from the journal
+	HandlerChanged bool           // the workflow function differs from the journal, or the call has moved
+	MovedAt        time.Time      // since when the call has been found moved, if it is
 	ExclusionWait  *ExclusionWait // another task has the exclusive key
 	Description    string
 

@@ -93,6 +93,8 @@ type Pending struct {
 	Accepted *Operation `json:"accepted,omitzero"`
 	// IfNotFound is set by a replay that may call the step only after a lookup has found nothing (claim/C39).
 	IfNotFound bool `json:"ifNotFound,omitzero"`
+	// MovedAt is when the task began to wait for a handler that repeats its call at the same place (worker/W30).
+	MovedAt time.Time `json:"movedAt,omitzero"`
 }
 
 // Operation is a long-running operation that the downstream has accepted.
@@ -112,6 +114,8 @@ type Failure struct {
 	// StoredRejection is set if the downstream has stored its rejection, and returns it again for any request with the
 	// same idempotency key.
 	StoredRejection bool `json:"storedRejection,omitzero"`
+	// Moved is set if the handler would have repeated the call at another place.
+	Moved bool `json:"moved,omitzero"`
 	// Rejection is set if the failure has cancelled a child. It is the error that the parent gets.
 	Rejection *handler.Rejection `json:"rejection,omitzero"`
 	// Replaceable is set with Rejection if the child may get a successor.
@@ -162,6 +166,7 @@ func (j *Journal) Pause(p Pause) {
 		return
 	}
 	pending := &j.Pending
+	pending.MovedAt = p.MovedAt
 	switch {
 	case p.Accepted != nil:
 		pending.Accepted, pending.CallStarted = p.Accepted, false

@@ -27,6 +27,10 @@ type PlannedStep struct {
 	Digest string `json:"digest,omitzero"` // a hash of the request's definition; see handler.Step.Digest
 	Lookup bool   `json:"lookup,omitzero"` // the step has a lookup, or is a TryStep; ignored when plans are compared
 
+	// Place is handler.Step.Place, or anyPlace. While a call is in doubt, Place and Route stay those of that call.
+	// Release 0.8.0 drops it.
+	Place string `json:"place,omitzero"`
+
 	// AtMostOnce marks a non-idempotent step if the plan has several. If it has only one, Plan.NonIdempotent names it.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
 	// AtLeastOnce marks a step that is repeated without a key.
@@ -57,7 +61,7 @@ func PlanOf(steps []handler.Step) Plan {
 	several := handler.SeveralNonIdempotent(steps)
 	for i, s := range steps {
 		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil || s.Try, AtMostOnce: several && !s.Idempotent, Route: s.Route, Expects: s.Expects}
-		plan.Steps[i].AtLeastOnce = s.AtLeastOnce
+		plan.Steps[i].AtLeastOnce, plan.Steps[i].Place = s.AtLeastOnce, s.Place
 		if !s.Idempotent && plan.Idempotent {
 			plan.Idempotent, plan.NonIdempotent = false, s.Name
 		}
@@ -134,7 +138,9 @@ func (j *Journal) CanLookUp() bool {
 
 // Adopt replaces the stored list of steps with p, the steps of the handler that now runs the task.
 func (j *Journal) Adopt(p Plan) {
-	if !j.InDoubt() {
+	if j.InDoubt() {
+		p = j.KeepingPlace(p)
+	} else {
 		// No call has an unknown outcome, but Unrecorded may still be set: InDoubt ignores it for a non-idempotent
 		// step, for example. Reset it, or InDoubt could become true merely because p declares that step idempotent.
 		j.Pending.Unrecorded = 0

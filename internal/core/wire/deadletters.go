@@ -73,6 +73,8 @@ type BulkRequest struct {
 
 	// IfNotFound makes a replay select the tasks whose unknown outcome a lookup can settle, in place of the safe ones.
 	IfNotFound bool `json:"ifNotFound,omitzero"`
+	// SameDownstream makes a replay select the tasks whose call has moved, and repeat each at its new host or path.
+	SameDownstream bool `json:"sameDownstream,omitzero"`
 }
 
 // BulkResponse reports the results of a bulk action. If Next is set, the action is unfinished: send Next as the
@@ -147,6 +149,9 @@ type Eligibility struct {
 	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
 	// IfNotFoundAllowed reports that, from NotBefore, a replay with IfNotFound can take the place of an assertion.
 	IfNotFoundAllowed bool `json:"ifNotFoundAllowed,omitzero"`
+	// Moved reports that the handler calls another host or path than the call in doubt did. If the downstream was only
+	// renamed, replay with SameDownstream.
+	Moved bool `json:"moved,omitzero"`
 	// RepairAllowed reports that a replay may replace the payload.
 	RepairAllowed bool `json:"repairAllowed,omitzero"`
 	// Signalled reports that the workflow has received a signal, so that a repair requires ForgetSignals.

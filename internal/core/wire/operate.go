@@ -53,6 +53,7 @@ type Replay struct {
 	AssertNothingApplied bool            `json:"assertNothingApplied,omitzero"`
 	NewKey               bool            `json:"newKey,omitzero"`
 	IfNotFound           bool            `json:"ifNotFound,omitzero"`
+	SameDownstream       bool            `json:"sameDownstream,omitzero"`
 	Payload              json.RawMessage `json:"payload,omitzero"`
 	ForgetSignals        bool            `json:"forgetSignals,omitzero"`
 }

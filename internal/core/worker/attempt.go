@@ -126,7 +126,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin},
-		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
+		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, SameDownstream: t.SameDownstream, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
 		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: a.times.notAfter,
 		Resumes: a.resumes(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,

@@ -88,4 +88,7 @@
 //	W23 A message without a claim starts no task if it, or a message that it replaces, was delivered before, and is older
 //	    than the moment at which its consumer's workers began to receive from the source, or a restore was accepted.
 //	W24 On an existing queue, the retry of a task that is held, or may have had an effect, never creates a claim.
+//	W30 A call with a key and an unknown outcome is repeated only at the same place, unless a replay states that the
+//	    downstream is the same. In YAML, the place is the URL's host, port and path. In Go, the retry's first request
+//	    with a key must have the method, host, path and key of a request that a write has recorded for that call.
 package worker

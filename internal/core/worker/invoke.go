@@ -40,6 +40,9 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	input, reporter := a.input(step), a.progress.BeginCall(a.lease)
 	defer reporter.End()
 	input.Progress = reporter
+	if kind == claim.KindCall {
+		input.Places = new(a.lease.Claim()).PlacesInDoubt()
+	}
 	input.Trial = a.permit != nil && a.permit.Trial()
 	if step.Idempotent || kind != claim.KindCall {
 		a.lease.OnCancel(func() { cancel(ErrCancelled) })

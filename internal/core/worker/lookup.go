@@ -52,6 +52,10 @@ func (a *attempt) callIfNotFound(ctx context.Context, step handler.Step, window 
 		o.Lookup = "the replay depends on a lookup, but this worker's handler declares none"
 		return o, false
 	}
+	if current := a.lease.Claim(); current.Moved(step) {
+		o.Lookup = "the replay depends on a lookup, but the call went to another host or path than this worker's handler has"
+		return o, false
+	}
 	if o = a.lookUp(ctx, step, o); !o.NotFound {
 		return o, false
 	}

@@ -71,11 +71,17 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 		o = a.earlierCall(step)
 	case before.LostLastTry(step, a.handler.Retry, a.lease.Claim().Starts-1):
 		o = unknown(handler.Counted, "an attempt that was interrupted may have made the last call that the handler's number of attempts allows")
+	case before.Moved(step):
+		o.Moved = true
 	default:
 		o, called = a.call(ctx, step, at.keyWindow), true
 	}
+	if o.Moved {
+		return a.awaitSamePlace()
+	}
 	d := a.decide(step, at, o)
 	if d.Outcome == handler.Unknown && called {
+		a.lease.NotePlaces(o.Places)
 		observe.Count(ctx, a.Counters.unknown, attrType.String(a.task.Type))
 	}
 	if step.Try && endsTry(o, d) {

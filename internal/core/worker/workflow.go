@@ -282,12 +282,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	is := plan.Steps[0]
 	switch same := pending && was.Name == is.Name && was.Kind == is.Kind && was.Digest == is.Digest && current.Plan.Idempotent == plan.Idempotent; {
 	case same && was.AtLeastOnce == is.AtLeastOnce:
-		f.keepVersion()
-		f.lease.Stage(func(c *claim.Claim) {
-			c.ContinueStep(plan, at.keyWindow, step.Timeout)
-			c.Workflow.Later = step.Later
-		})
-		return proceed
+		return f.resume(ctx, step, plan, at)
 	case current.Unsettled():
 		return f.changed("%s may have been applied, and the workflow function now declares it with another version or idempotency", describe(was.Name, was.Kind))
 	}
@@ -297,6 +292,28 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 		c.BeginStep(plan, at.keyWindow, step.Timeout, now)
 		c.Workflow.Later, c.Workflow.Undoing = step.Later, cmp.Or(c.Workflow.Undoing, undoing)
 	})
+	return f.saveStep(ctx, step, at)
+}
+
+// resume continues the pending step. That needs a write only if its next call goes to another place.
+func (f *flow) resume(ctx context.Context, step handler.Step, plan journal.Plan, at position) journal.Decision {
+	current := f.lease.Claim()
+	stays := current.Unsettled() && current.Moved(step)
+	if stays {
+		plan = current.KeepingPlace(plan)
+	}
+	f.keepVersion()
+	f.lease.Stage(func(c *claim.Claim) {
+		c.ContinueStep(plan, at.keyWindow, step.Timeout)
+		c.Workflow.Later = step.Later
+	})
+	if stays || !current.PlaceOutdated(step) {
+		return proceed
+	}
+	return f.saveStep(ctx, step, at)
+}
+
+func (f *flow) saveStep(ctx context.Context, step handler.Step, at position) journal.Decision {
 	if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
 		return f.decide(step, at, skipped(err.Error()))
 	}

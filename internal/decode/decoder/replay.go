@@ -22,6 +22,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 		t.Asserted = PropertyText(d.Properties, delivery.PropertyAsserted) == "true"
 		// The property names its run, because an older taskctl copies it into the next replay.
 		t.IfNotFound = PropertyText(d.Properties, delivery.PropertyIfNotFound) == strconv.Itoa(t.Run)
+		t.SameDownstream = PropertyText(d.Properties, delivery.PropertySameDownstream) == strconv.Itoa(t.Run)
 		t.NewKey = PropertyText(d.Properties, delivery.PropertyNewKey) == "true"
 		t.Replayed = replayedOf(d.Text(delivery.PropertyReplayed), t.Run)
 		if d.Text(delivery.PropertyRepair) != "" {

@@ -267,6 +267,10 @@ func (l *letters) replay() *cobra.Command {
 whose verdict is safe. --failure HandlerChanged replays those too, once you have
 deployed the previous handler, or put the change behind Patched.
 
+A call with an unknown outcome is not repeated at another host or path. If the
+downstream was only renamed, --same-downstream repeats it there under its old key.
+With --all or filters, it replays every task whose call has moved, and no others.
+
 After an unknown outcome, check the downstream. If the effect is missing, name the
 task and use --assert-not-applied. If it exists, use taskctl resolve. An assertion
 applies to the last failure: use --run or --sequence to make it safe to repeat.
@@ -295,13 +299,14 @@ repeat it with that after an interruption, to exclude tasks that have failed aga
 	flags.Var(&l.through, "through", "with --all, on the task queue: last dead letter to replay (default: the newest)")
 	flags.BoolVar(&r.asserted, "assert-not-applied", false, "assert that you checked the downstream and nothing was applied")
 	flags.BoolVar(&r.ifNotFound, "if-not-found", false, "after an unknown outcome: call again only if the failed step's lookup finds nothing")
+	flags.BoolVar(&r.same, "same-downstream", false, "state that the handler's new host or path reaches the system that got the earlier call, and repeat the call there")
 	flags.IntVar(&r.run, "run", 0, "with one key or id: replay it only if this run is its last")
 	flags.BoolVar(&r.newKey, "new-key", false, "use a new idempotency key: after a stored rejection, for a message that corrects one without an effect, or to start an exclusive workflow again whose read is outdated")
 	flags.BoolVar(&r.forget, "forget-signals", false, "with --payload or --new-key: let a task that has received a signal start over as if it had received none")
 	flags.StringVar(&r.payloadFlag, "payload", "", "with one task: replace its payload with this text, @file or - for standard input")
 	flags.DurationVar(&r.settle, "replay-settle", defaultReplaySettle, "on an existing queue, the replay delay: time after a failure during which an assertion or --if-not-found is rejected, because the last call may still take effect")
 	for _, other := range []string{"assert-not-applied", "new-key", "payload", "forget-signals", "through"} {
-		c.MarkFlagsMutuallyExclusive("if-not-found", other)
+		c.MarkFlagsMutuallyExclusive("if-not-found", "same-downstream", other)
 	}
 	return l.run(c, r.replayTasks, r.replayMessages)
 }

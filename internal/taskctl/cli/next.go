@@ -77,7 +77,7 @@ func (t namedTask) command(s advice.Step) string {
 	case advice.Resume:
 		return commandLine("resume", []string{t.Type})
 	case advice.Replay:
-		return line("dead-letters replay", when(s.NewKey, "--new-key"), when(s.ForgetSignals, "--forget-signals"), reasonFlag)
+		return line("dead-letters replay", when(s.SameDownstream, "--same-downstream"), when(s.NewKey, "--new-key"), when(s.ForgetSignals, "--forget-signals"), reasonFlag)
 	case advice.Assert: // the ID of a dead letter names its run
 		return line("dead-letters replay", "--assert-not-applied", when(s.NewKey, "--new-key"), when(s.Letters == nil, "--run "+strconv.Itoa(s.Run)), reasonFlag)
 	case advice.LookUp:

@@ -30,6 +30,7 @@ type replayBatch struct {
 	run         int      // the failed run that the command is about; 0 for the last
 	asserted    bool
 	ifNotFound  bool
+	same        bool // --same-downstream
 	newKey      bool
 	forget      bool // --forget-signals
 	settle      time.Duration
@@ -55,9 +56,9 @@ func (b *replayBatch) replayTasks(c *cobra.Command, ids []string) (err error) {
 		return err
 	case b.filtered() && (len(ids) > 0 || individual):
 		return command.Usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
-	case b.filtered(), len(b.sequences) > 0 && !individual, b.ifNotFound && b.all && len(ids) == 0:
+	case b.filtered(), len(b.sequences) > 0 && !individual, (b.ifNotFound || b.same) && b.all && len(ids) == 0:
 		return b.bulk(c, replayed, func(a tasks.Action) (deadletter.Progress, error) {
-			return b.app.executions.Replay(ctx, a, deadletter.ReplayOptions{IfNotFound: b.ifNotFound})
+			return b.app.executions.Replay(ctx, a, deadletter.ReplayOptions{IfNotFound: b.ifNotFound, SameDownstream: b.same})
 		})
 	}
 	if err := b.check(ids); err != nil {
@@ -181,7 +182,7 @@ func (b *replayBatch) replayOne(ctx context.Context, row *replayRow) error {
 	var r tasks.Result
 	a := tasks.Action{Selection: tasks.Selection{Tasks: b.refs([]string{row.ExecutionID}), Run: row.failedRun}, Reason: b.reason, DryRun: b.dryRun}
 	a.Report = func(result tasks.Result, _ deadletter.Progress) { r = result }
-	o := deadletter.ReplayOptions{Asserted: b.asserted, IfNotFound: b.ifNotFound, NewKey: b.newKey, Body: b.payload, ForgetSignals: b.forget}
+	o := deadletter.ReplayOptions{Asserted: b.asserted, IfNotFound: b.ifNotFound, SameDownstream: b.same, NewKey: b.newKey, Body: b.payload, ForgetSignals: b.forget}
 	if _, err := b.app.executions.Replay(ctx, a, o); err != nil {
 		return b.app.apiError(err)
 	}
@@ -214,7 +215,7 @@ func (b *replayBatch) replayOne(ctx context.Context, row *replayRow) error {
 // predict words the result of a dry run. rejection is nil if the orchestrator would accept the replay.
 func (b *replayBatch) predict(e tasks.Task, advice wire.Eligibility, rejection *client.Error, unknownOutcome bool) (result, why string) {
 	repairs := e.RepairedBy(b.payload)
-	switch plainReplay := !b.asserted && !b.ifNotFound && !b.newKey && !repairs; {
+	switch plainReplay := !b.asserted && !b.ifNotFound && !b.same && !b.newKey && !repairs; {
 	case rejection != nil && plainReplay && unknownOutcome:
 		return notEligible, "the call" + ofStep(e.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied --run " + strconv.Itoa(e.Run)
 	case rejection != nil:

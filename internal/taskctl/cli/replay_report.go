@@ -170,6 +170,7 @@ func (b *replayBatch) commandLine(words, ids []string) string {
 		when(b.run > 0, "--run "+strconv.Itoa(b.run)),
 		when(b.asserted, "--assert-not-applied"),
 		when(b.ifNotFound, "--if-not-found"),
+		when(b.same, "--same-downstream"),
 		when(b.newKey, "--new-key"),
 		when(b.payload != nil, "--payload "+shellWord(b.payloadFlag)),
 		when(b.forget, "--forget-signals"),

@@ -45,6 +45,8 @@ type Args struct {
 	Run      int  // the run that an assertion is about
 	TooEarly bool // the assertion is rejected for now, and Fact has until when
 
+	SameDownstream bool // the replay repeats the call at the handler's new host or path
+
 	ForgetSignals bool // the task starts over without the signals that it has received, which the operator must accept
 
 	Fact string // a detail of the condition, for people
@@ -86,6 +88,7 @@ const (
 	WorkerChanged      Condition = "only if the worker has changed"
 	MissingAndChanged  Condition = "if it is not, and only if the worker has changed"
 	HandlerRestored    Condition = "once every worker has the previous handler"
+	OnlyRenamed        Condition = "only if the handler's new host or path reaches the same system"
 	PayloadWrong       Condition = "if the payload is wrong"
 	RepairLost         Condition = "its repair has not started, and its message seems to be lost"
 	ValueWrong         Condition = "if the value that an operator supplied is wrong"

@@ -52,6 +52,7 @@ type Offers struct {
 	Verdict      deadletter.Verdict // empty unless the task has failed
 	Why          string
 	Warning      string // about signals that a replay would read too late
+	Moved        bool   // the handler calls another host or path than the call in doubt did
 	Signalled    bool   // the execution has received a signal, which a repair would forget
 	Compensation wire.Compensation
 	Correction   wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
@@ -92,7 +93,7 @@ func OfExecution(v tasks.Task) Situation {
 	if !a.Compensation.OnlyCheckLeft() && !a.Barred && v.Effect != journal.EffectCompensated && a.Verdict != deadletter.AlreadyDone {
 		o.Replay, o.NewKey = a.Verdict != deadletter.OutcomeUnknown && !v.Uncertain(), a.NewKeyAllowed
 		o.Assert, o.AssertNewKey = !o.Replay || !a.NotBefore.IsZero(), a.NewKeyIfAsserted
-		o.IfNotFound = a.IfNotFoundAllowed
+		o.IfNotFound, o.Moved = a.IfNotFoundAllowed, a.Moved
 	}
 	if a.TooEarly {
 		o.AssertLater = "its last call may still take effect: check the downstream again after " + a.NotBefore.UTC().Format(time.DateTime) + " UTC"
@@ -118,7 +119,7 @@ func ofLetter(m deadletter.Message, source tasks.Conditions, queued bool) Situat
 	if queued {
 		s.Waiting = tasks.HeldBack(source.Types, s.Type, nil, source.Now)
 	} else {
-		o.Permits = m.Permits()
+		o.Permits, o.Moved = m.Permits(), c.FailedAsMoved()
 	}
 	if err := m.CheckReplay(deadletter.ReplayOptions{Asserted: true, NewKey: o.AssertNewKey, ReplayDelay: source.ReplayDelay}); o.Assert && err != nil {
 		o.AssertLater = err.Error()

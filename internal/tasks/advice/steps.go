@@ -285,6 +285,9 @@ func (p *plan) inDoubt() {
 	p.addIf(o.Assert && futile, MissingAndChanged, Assert, assert)
 	p.addIf(o.Assert && o.IfNotFound, HasLookup, LookUp, Args{Letters: assert.Letters, TooEarly: assert.TooEarly})
 	p.addIf(o.Replay && o.Verdict == deadletter.HandlerChanged, HandlerRestored, Replay, p.replayArgs())
+	renamed := p.onLetter(false)
+	renamed.SameDownstream = true
+	p.addIf(o.Replay && o.Moved, OnlyRenamed, Replay, renamed)
 	if !o.Assert || o.Cancel || p.isChild() {
 		p.end()
 	}

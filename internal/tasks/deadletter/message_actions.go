@@ -27,6 +27,10 @@ type ReplayOptions struct {
 	By          string        // the operator, for the history of a replay or repair
 	ReplayDelay time.Duration // how long after a failure its last call may still take effect
 
+	// SameDownstream states that the handler's new host or path reaches the system that got the call in doubt. It
+	// excludes the other options.
+	SameDownstream bool
+
 	ForgetSignals bool // the operator accepts that the task starts over without the signals that it has received
 }
 
@@ -102,6 +106,10 @@ func setRun(out delivery.Dead, run int, o ReplayOptions) {
 	out.Properties[delivery.PropertyAsserted] = strconv.FormatBool(o.Asserted)
 	out.Properties[delivery.PropertyNewKey] = strconv.FormatBool(o.NewKey)
 	delete(out.Properties, delivery.PropertyIfNotFound)
+	delete(out.Properties, delivery.PropertySameDownstream)
+	if o.SameDownstream {
+		out.Properties[delivery.PropertySameDownstream] = strconv.Itoa(run)
+	}
 	if o.IfNotFound {
 		out.Properties[delivery.PropertyIfNotFound] = strconv.Itoa(run)
 	}

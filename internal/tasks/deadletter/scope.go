@@ -33,6 +33,8 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 	case m.resend().Kind == ResendFound: // err names the earlier claim
 	case s.OnlyInherited(o) && !m.Inherited:
 		err = ExcludedError("an assertion about a selection covers only inherited dead letters")
+	case o.SameDownstream && !m.Claim.FailedAsMoved() && started == 0:
+		err = errNotMoved
 	case errors.Is(err, ErrSuperseded), errors.As(err, new(NoLookupError)):
 		err = ExcludedError(err.Error())
 	case m.unwanted(s, o) != nil:
@@ -45,7 +47,7 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 		err = ExcludedError("what they have read or passed to Continue may be outdated, so they start again only in a replay with a new key")
 	case started > 0 && !m.Claim.HasStaleRead(): // a plain replay that overtook the repair would fail its run
 		return m.JoinRun(started, o), nil
-	case s.Filter.Verdict == "" && !o.IfNotFound && !s.Filter.Replays(m.Verdict):
+	case s.Filter.Verdict == "" && !o.IfNotFound && !o.SameDownstream && !s.Filter.Replays(m.Verdict):
 		err = ExcludedError("only safe ones are replayed, unless others are selected one by one or by their verdict")
 	case err == nil && m.HasReplacedPayload && m.Repairs(o):
 		err = ExcludedError("a repair has replaced their payloads, and only a replay of one by itself undoes that")

@@ -19,6 +19,7 @@ type Task struct {
 	ref        delivery.Ref
 	body       *message.Task // nil if the message is unreadable
 	needsCheck bool          // an operator must check for an effect before a discard
+	moved      bool          // its call has moved to another host or path
 	noLookup   error         // why a replay with IfNotFound is not possible yet, or nil
 }
 
@@ -54,7 +55,7 @@ func (t *Task) judge(r Record) {
 	if t.Status == string(execution.Failed) && t.OfCurrentRun() && !r.Execution.Discarded() {
 		t.Compensation, t.Warning = CompensationOf(r.Claim), ReplayWarning(r.Claim)
 	}
-	t.noLookup = checkLookup(t.Verdict, r.Claim)
+	t.noLookup, t.moved = checkLookup(t.Verdict, r.Claim), r.Claim.FailedAsMoved()
 	if t.noLookup == nil && r.Now.Before(r.Execution.SettledAt(r.Delay)) {
 		t.noLookup = fmt.Errorf("its last call may still take effect after a lookup: repeat the replay after %s", r.Execution.SettledAt(r.Delay).Format(time.RFC3339))
 	}
@@ -98,6 +99,7 @@ func (r Record) Advice() *wire.Eligibility {
 	a := &wire.Eligibility{Verdict: d.Verdict, Why: d.Why, Compensation: d.Compensation, NoClaim: r.Claim == nil, Correction: CorrectionOf(r.Claim)}
 	a.Warning, a.Signalled = ReplayWarning(r.Claim), r.Signalled()
 	a.RepairAllowed, a.IfNotFoundAllowed = d.Repairable() == nil, d.CheckLookup() == nil
+	a.Moved = r.Claim.FailedAsMoved()
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {
 		a.NotBefore = r.Execution.SettledAt(r.Delay)

@@ -31,8 +31,12 @@ func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Oper
 		switch {
 		case req.IfNotFound && t.noLookup != nil:
 			return nil, t.noLookup
-		case req.IfNotFound, req.Filter.Replays(t.Verdict):
-			return func() error { return s.Replay(ctx, t, by, req.IfNotFound) }, nil
+		case req.SameDownstream && !t.moved:
+			return nil, errNotMoved
+		case req.IfNotFound, req.SameDownstream && t.Verdict == HandlerChanged, req.Filter.Replays(t.Verdict):
+			return func() error {
+				return s.Replay(ctx, t, by, ReplayOptions{IfNotFound: req.IfNotFound, SameDownstream: req.SameDownstream})
+			}, nil
 		case t.Verdict == HandlerChanged:
 			return nil, errors.New(t.Why + "; it is replayed only if selected by itself, its verdict or its failure")
 		}

@@ -18,7 +18,7 @@ import (
 type Source interface {
 	Queue
 	Find(ctx context.Context, executionID string) (Record, error)
-	Replay(ctx context.Context, t Task, by execution.Operator, ifNotFound bool) error
+	Replay(ctx context.Context, t Task, by execution.Operator, options ReplayOptions) error
 	// Dismiss records that an operator has discarded the task's dead letter.
 	Dismiss(context.Context, Task, execution.Operator) error
 	// RemoveAll is like Queue.Remove, but the removal may continue in the background after ctx has expired.

@@ -106,6 +106,8 @@ const doNotAssert = "; an assertion would abandon that operation and call again,
 func whyHandlerChanged(c *claim.Claim) string {
 	const why = "the handler has changed, so a replay runs only with the previous one"
 	switch {
+	case c.FailedAsMoved():
+		return why + ", or at the same downstream; " + pendingCall(c) + " may have succeeded at another host or path"
 	case c.Pending.Accepted != nil:
 		return why + "; the downstream has accepted an operation" + doNotAssert
 	case c.Effect() == journal.EffectUnknown:

@@ -12,13 +12,15 @@ import (
 
 // Replay implements tasks.Source. The orchestrator decides whether each replay is allowed, also in a dry run.
 func (s *Source) Replay(ctx context.Context, a tasks.Action, o deadletter.ReplayOptions) (deadletter.Progress, error) {
-	switch {
+	switch err := o.CheckSameDownstream(); {
+	case err != nil:
+		return deadletter.Progress{}, tasks.Invalid.Of(err)
 	case len(a.Tasks) > 0:
 		return each(a, func(ref tasks.Ref, r *tasks.Result) error { return s.replay(ctx, ref, a, o, r) })
 	case o.Asserted || o.NewKey || o.Body != nil:
 		return deadletter.Progress{}, tasks.Invalid.New("an assertion, a new key and another payload apply only to executions that are named")
 	}
-	return s.bulk(ctx, "replay", a, wire.BulkRequest{IfNotFound: o.IfNotFound})
+	return s.bulk(ctx, "replay", a, wire.BulkRequest{IfNotFound: o.IfNotFound, SameDownstream: o.SameDownstream})
 }
 
 // replay replays one execution, on the condition that it still has the version that the operator or this function has
@@ -43,7 +45,7 @@ func (s *Source) replay(ctx context.Context, ref tasks.Ref, a tasks.Action, o de
 		}
 	}
 	request := apiclient.Request{Path: "/replay", Header: ifMatch(a.IfVersion), Retry: a.DryRun, Body: wire.Replay{
-		Reason: a.Reason, AssertNothingApplied: o.Asserted, IfNotFound: o.IfNotFound, NewKey: o.NewKey, Payload: o.Body, ForgetSignals: o.ForgetSignals,
+		Reason: a.Reason, AssertNothingApplied: o.Asserted, IfNotFound: o.IfNotFound, SameDownstream: o.SameDownstream, NewKey: o.NewKey, Payload: o.Body, ForgetSignals: o.ForgetSignals,
 	}}
 	if a.DryRun {
 		request.Path += "/dry-run"

@@ -28,6 +28,8 @@ func (o *Source) checkReplay(a tasks.Action, options deadletter.ReplayOptions) e
 		return tasks.Invalid.Of(ErrBulkRepair)
 	case options.IfNotFound && (options.Asserted || options.NewKey || options.Body != nil):
 		return tasks.Invalid.Of(deadletter.ErrIfNotFoundAlone)
+	case options.CheckSameDownstream() != nil:
+		return tasks.Invalid.Of(deadletter.ErrSameDownstreamAlone)
 	}
 	return nil
 }

@@ -127,8 +127,8 @@ func (srv *Server) readBulk(r *http.Request) (req deadletter.BulkRequest, by tas
 		err = problem{InvalidRequest, `filter is required: use {} to select every dead letter`}
 	case body.Limit < 0 || body.Limit > deadletter.MaxBulk || body.From < 0:
 		err = problem{InvalidRequest, fmt.Sprintf("limit must be 1 to %d, and from must not be negative", deadletter.MaxBulk)}
-	case body.IfNotFound && path.Base(r.URL.Path) != "replay":
-		err = problem{InvalidRequest, "ifNotFound applies only to a replay"}
+	case (body.IfNotFound || body.SameDownstream) && path.Base(r.URL.Path) != "replay":
+		err = problem{InvalidRequest, "ifNotFound and sameDownstream apply only to a replay"}
 	default:
 		if by, err = operator(r, body.Reason, !body.DryRun); err == nil {
 			req.Filter, err = srv.taskFilter(r.Context(), *body.Filter)

@@ -78,7 +78,7 @@ func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
 func (srv *Server) replay(dryRun bool) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var body wire.Replay
-		op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "ifNotFound":…, "newKey":…, "payload":…, "forgetSignals":…}`, &body.Reason, !dryRun)
+		op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "ifNotFound":…, "sameDownstream":…, "newKey":…, "payload":…, "forgetSignals":…}`, &body.Reason, !dryRun)
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (srv *Server) replay(dryRun bool) handlerFunc {
 		if payload.Kind() == 'n' { // many encoders write null for a field that is not set
 			payload = nil
 		}
-		stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, IfNotFound: body.IfNotFound, NewKey: body.NewKey, Payload: payload, ForgetSignals: body.ForgetSignals, DryRun: dryRun})
+		stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, IfNotFound: body.IfNotFound, SameDownstream: body.SameDownstream, NewKey: body.NewKey, Payload: payload, ForgetSignals: body.ForgetSignals, DryRun: dryRun})
 		if err != nil {
 			return err
 		}

@@ -88,6 +88,8 @@ func (f stepForm) Label() string {
 		return "Correct the value"
 	} else if f.Do == advice.Assert {
 		return "Replay anyway"
+	} else if f.SameDownstream {
+		return "Replay at the new address"
 	}
 	return label
 }

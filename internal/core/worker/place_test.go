@@ -1,0 +1,35 @@
+package worker
+
+import (
+	"slices"
+	"testing"
+
+	"oneeffect/internal/core/handler"
+	"oneeffect/internal/core/journal"
+	"oneeffect/internal/message"
+)
+
+// The places of a call in doubt bind its retries and replays, until a replay states that the downstream is the same
+// (worker/W30).
+func TestPlaces_BindACallUntilAReplayAtTheSameDownstream(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.steps("charge")
+		inDoubt := timedOut
+		inDoubt.Places = []string{"old"}
+		b.script(inDoubt, rejected, handler.Moved(), handler.Outcome{Kind: handler.Applied})
+		b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectUnknown, 2)
+		if c := b.wantEnd(taskOfRun(2), message.HandlerChanged, journal.EffectUnknown, 3); !c.FailedAsMoved() {
+			t.Errorf("the failure is %+v, want that of a moved call", c.Failure)
+		}
+		renamed := taskOfRun(3)
+		renamed.SameDownstream = true
+		b.wantEnd(renamed, "", journal.EffectApplied, 4)
+
+		first := b.calls[0]
+		for i, want := range [][]string{nil, {"old"}, {"old"}, nil} {
+			if c := b.calls[i]; !slices.Equal(c.Places, want) || c.Key != first.Key || !c.FirstCallAt.Equal(first.FirstCallAt) {
+				t.Errorf("call %d is %+v; want the places %q, and the key and window of %+v", i+1, c, want, first)
+			}
+		}
+	})
+}
