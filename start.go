@@ -20,7 +20,8 @@ type Start struct {
 	// "none". If [Config.Type] is set, it has no default, and is required as in a [Ref].
 	//
 	// If a producer sends the same work as messages, set it to their type, so that the two are one task. Otherwise, once
-	// you have renamed the handler, set it to the old name, so that a repeat is not a second task.
+	// you have renamed the handler, set it to the old name, so that a repeat is not a second task. A new default
+	// such as "order.v2" is rejected if earlier tasks have "order", or another version of it.
 	MessageType string
 	Payload     any // encoded with encoding/json; it must fit into one message
 	// Again allows a start of a scheduled handler whose [Occurrence] has a time that may already have had an effect, under

@@ -110,8 +110,8 @@ func TestChange_StartKeepsItsMessageType(t *testing.T) {
 		m.release(asDeployed, v2)
 		m.start(api, seatsV2("a"))
 		m.wantCharges("v1:a v2:b")
-		m.start(api, oneeffect.Start{Type: "seats.v2", Key: "a", Payload: "a"}) // without the old message type
-		m.wantCharges("v1:a v2:a v2:b")
+		m.wantStartError(api, oneeffect.Start{Type: "seats.v2", Key: "a", Payload: "a"}, true, `Start.MessageType & "seats"`)
+		m.wantCharges("v1:a v2:b")
 	})
 }
 

@@ -151,3 +151,34 @@ func TestStart_WarnsOnceOfAKeyWithoutASource(t *testing.T) {
 		o.wantCalls("a a a")
 	})
 }
+
+// A new default message type is rejected if it is another version of a recorded one. A stated type is then the default's too.
+func TestStart_UnderAnotherVersionMustStateItsMessageType(t *testing.T) {
+	for _, c := range []struct {
+		old, next string
+		produced  bool // a producer's message has recorded the old type
+		rejected  bool
+	}{
+		{"seats", "seats.v2", false, true}, {"seats", "seats.v2", true, true}, {"seats.v2", "seats", false, true}, {"seats-v2", "seats_V3.1", false, true},
+		{"seats", "seatsV2", false, true}, {"ipv4", "ipv6", false, false}, {"tax.2026", "tax.2027", false, false}, {"seats", "rooms.v2", false, false},
+	} {
+		inOffice(t, func(o *office) {
+			w, _ := o.workAs("worker", []string{c.old, c.next})
+			if c.produced {
+				o.produce(&azservicebus.Message{MessageID: new("a"), Subject: &c.old, Body: []byte(`"a"`)})
+			} else {
+				o.start(w, oneeffect.Start{Type: c.old, Key: "a", Payload: "a"})
+			}
+			o.pass(time.Minute)
+			if c.rejected {
+				o.wantStartError(w, oneeffect.Start{Type: c.next, Key: "a", Payload: "a"}, true, `Start.MessageType & --message-type & "`+c.old+`"`)
+				o.start(w, oneeffect.Start{Type: c.next, MessageType: c.next, Key: "b", Payload: "b"})
+			}
+			o.start(w, oneeffect.Start{Type: c.next, Key: "b", Payload: "b"})
+			o.pass(time.Second)
+			o.start(w, oneeffect.Start{Type: c.next, Key: "c", Payload: "c"})
+			o.pass(time.Second)
+			o.wantCalls(c.old + ":a " + c.next + ":b " + c.next + ":c")
+		})
+	}
+}

@@ -96,6 +96,7 @@ func (o *Source) start(ctx context.Context, setup registry.Setup, r StartRequest
 	if err != nil {
 		return Started{}, err
 	}
+	defaults := r.MessageType == "" && !r.Scheduled
 	if r.Scheduled || setup.Type == "" && !r.Untyped {
 		r.MessageType = cmp.Or(r.MessageType, r.Type)
 	}
@@ -122,6 +123,9 @@ func (o *Source) start(ctx context.Context, setup registry.Setup, r StartRequest
 		return started, cmp.Or(o.sendStart(ctx, started, r), noHandler)
 	}
 	err = o.checkAgain(ctx, setup, r)
+	if err == nil && defaults {
+		err = l.checkVersionSuffix()
+	}
 	if err == nil {
 		err = l.recordStartType(ctx)
 	}

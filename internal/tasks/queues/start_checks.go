@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -86,6 +87,23 @@ func (l *locator) checkSpelling(r StartRequest) error {
 		return nil
 	}
 	return l.checkCase()
+}
+
+// versionSuffix matches the end of "order.v2", "order-v2.1" and "orderV2", but not that of "ipv6" or "report.2027".
+var versionSuffix = regexp.MustCompile(`([._-][vV]|V)\d+([._]\d+)*$`)
+
+// checkVersionSuffix rejects a default message type that is new, and differs from a recorded one only by a version
+// suffix. Its handler may have been renamed, and a repeat of an earlier start would then be a second task.
+func (l *locator) checkVersionSuffix() error {
+	recorded, _ := l.knownTypes(l.scopes)
+	recorded = append(startedTypes(l.scopes, l.ConsumerName()), recorded...)
+	name := versionSuffix.ReplaceAllString(l.messageType, "")
+	i := slices.IndexFunc(recorded, func(t string) bool { return versionSuffix.ReplaceAllString(t, "") == name })
+	if i < 0 || name == "" || slices.Contains(recorded, l.messageType) {
+		return nil
+	}
+	return l.reject("the message type would default to %q, but earlier tasks have %q, so a repeat of one would run twice: keep the key, and state the message type "+
+		"(Start.MessageType in Go, --message-type in taskctl): %[2]q if the handler was renamed, or %[1]q if it does other work", l.messageType, recorded[i])
 }
 
 func withoutPunctuation(text string) string {
