@@ -72,6 +72,9 @@ const (
 // A time that passed before a worker had this expression and zone never runs. If you first deploy on 2 February, start
 // February's bill yourself with [Worker.Start] or "taskctl start".
 //
+// A new schedule is held if its worker lacks another schedule of the queue, because it may be that job under another
+// name. The worker then logs the "taskctl accept" commands that declare a rename or a new job.
+//
 // The source must be an existing queue without sessions, or a subscription with [Config.RetryQueue]. See
 // docs/reference/schedules.md.
 func WithSchedule(expression, zone string, missed Missed) Option {

@@ -19,6 +19,7 @@ const schedulePrefix = "~schedule:"
 type scheduleState struct {
 	last schedule.Occurrence
 	next time.Time // the first time that is neither named nor skipped
+	held bool      // it starts no time (schedule/T7)
 }
 
 // scheduleWritten records a new version of a schedule's item. The caller holds d.mu.
@@ -38,7 +39,7 @@ func (d *documents) scheduleWritten(id string, text []byte) {
 	if item.Last.Claim != "" && item.Last.Claim != d.schedules[taskType].last.Claim {
 		d.occurrences++
 	}
-	d.schedules[taskType] = scheduleState{last: item.Last, next: item.Next(times, item.Through)}
+	d.schedules[taskType] = scheduleState{last: item.Last, next: item.Next(times, item.Through), held: item.Held()}
 }
 
 func (d *documents) scheduleOf(taskType string) scheduleState {
@@ -61,6 +62,7 @@ func (s *System) beforeSchedules(limit time.Time) time.Time {
 	for _, taskType := range s.scheduled.all() {
 		state := s.documents.scheduleOf(taskType)
 		switch {
+		case state.held:
 		case state.last.Unrecorded():
 			times = append(times, state.last.Due)
 		case state.next.IsZero() || state.next.After(s.hub.Now()):

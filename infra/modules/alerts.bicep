@@ -306,7 +306,7 @@ AppMetrics
   {
     name: 'schedule misses times'
     severity: 2
-    description: 'For five minutes, the workers have failed to read a schedule or to start its task. Or a schedule that should run every missed time has skipped one. Run taskctl schedules. The warning that Message names gives the cause.'
+    description: 'For five minutes, a schedule has been held, or the workers have failed to read it or to start its task. Or a schedule that should run every missed time has skipped one. Run taskctl schedules. The warning that Message names gives the cause.'
     query: '''
 AppTraces
 | where Message == 'schedule cannot start its tasks yet' or Message == 'scheduled times skipped' and tostring(Properties['missed']) == 'all'

@@ -189,8 +189,10 @@ func TestChange_ScheduleMovesToANewHandler(t *testing.T) {
 		m.release(asDeployed, job("v1", true))
 		m.until("2m10s")
 		m.release(asDeployed, job("v1", false), job("v2", true))
+		m.accept("job.v2", "job.v1")
 		m.until("4m10s")
-		m.release(asDeployed, job("v1", true), job("v2", false)) // the rollback, to which minute 4 looks missed
+		m.release(asDeployed, job("v1", true), job("v2", false)) // the rollback
+		m.accept("job.v1", "job.v2")
 		m.until("6m10s")
 		m.wantCharges("v1:2 v1:6 v2:4")
 		m.wantDone("job.v1", keyAt("job.v1", 2), keyAt("job.v1", 6))

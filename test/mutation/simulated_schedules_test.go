@@ -32,12 +32,12 @@ var scheduleHistoryMutants = []promiseMutant{
 		original: `(!w.Running || !now.Before(w.Until))`, replacement: `true`,
 	}, "cron-schedule"},
 	{mutant{
-		invariants: only + "RENAMED", description: "a schedule repeats the times that ran under another name", file: "core/schedule/rename.go",
-		original: `return c != nil && !c.AwaitsMessage(), err`, replacement: `return c != nil && false, err`,
+		invariants: only + "RENAMED", description: "a renamed schedule is not held", file: "core/schedule/hold.go",
+		original: `HeldBeside: beside}`, replacement: `HeldBeside: beside[:0]}`,
 	}, "renamed-schedule"},
 	{mutant{
-		invariants: only + "RENAMED", description: "a schedule skips a time that no other name has started", file: "core/schedule/rename.go",
-		original: `return c != nil && !c.AwaitsMessage(), err`, replacement: `return c != nil || true, err`,
+		invariants: only + "RENAMED", description: "a renamed schedule does not continue after the old one's last time", file: "core/schedule/accept.go",
+		original: `own.unused() || !own.Through.After(old.Through)`, replacement: `false`,
 	}, "renamed-schedule"},
 	{mutant{
 		invariants: only + "C42", description: "a start creates its claim before it sends the message", file: "tasks/queues/start.go",

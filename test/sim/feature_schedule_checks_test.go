@@ -70,8 +70,8 @@ type scheduleItem struct {
 		Due   time.Time
 		Claim string
 	}
-	TookOver map[string]time.Time
-	Renamed  []struct{ Key string }
+	HeldBeside []string
+	ReplacedBy string
 }
 
 func (i scheduleItem) unrecorded() bool { return !i.Last.Due.IsZero() && i.Last.Claim == "" }

@@ -1,11 +1,9 @@
 package sim
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"slices"
-	"strconv"
+	"fmt"
 	"sync"
 	"time"
 
@@ -13,20 +11,23 @@ import (
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/tasks/queues"
 )
 
-// The feature "renamed-schedule" renames a scheduled handler on two workers and rolls that back, once or twice.
+// The feature "renamed-schedule" renames a scheduled handler on two workers and rolls that back, once or twice. An
+// operator tries to accept each deployment until it succeeds.
 const (
 	renamedSchedule, scribe = "renamed-schedule", "scribe" // the feature, and its kind of process
 	digestsQueue            = "digests"
 	oldName, newName        = "digest", "summary"
 
-	checkRenamed = "RENAMED" // a missed time is skipped if, and only if, it has started under the other name (schedule/T7)
+	checkRenamed = "RENAMED" // each time starts under one name, unless MissedLatest skips it (schedule/T7, schedule/T10)
 
-	deploysName      = "a worker restarts with another name for its schedule"
-	skipsAfterRename = "a rollback skips a time that has started under the new name"
-	skipsAfterReturn = "a repeated rename skips a time that has started under the old name"
-	runsAfterRename  = "a rollback runs a missed time that the other name has not started"
+	deploysName     = "a worker restarts with another name for its schedule"
+	acceptsName     = "an operator accepts a renamed schedule"
+	acceptsRollback = "an operator accepts the rollback of a renamed schedule"
+	runsAfterHold   = "a time that passed during a hold runs under the accepted name"
 )
 
 var (
@@ -44,14 +45,6 @@ type renamePlan struct {
 type renameState struct {
 	mu       sync.Mutex
 	deployed map[string]string // by slot: the name that its next process schedules, unless that is oldName
-	lives    map[string]scribeLife
-}
-
-type scribeLife struct {
-	name    string
-	started time.Time // by the clock of Cosmos DB
-	seq     uint64
-	n       int // the position of the next commit or call
 }
 
 func init() {
@@ -63,16 +56,17 @@ func init() {
 		name: renamedSchedule, chance: 0.04, steady: true, taskless: true, causes: azureFails, stage: stageFaults,
 		excludes: []string{failover}, // after a lost message, the next time waits for a day
 		checks:   []string{checkRenamed},
-		counts:   []string{skipsAfterRename, skipsAfterReturn, runsAfterRename},
+		counts:   []string{acceptsName, acceptsRollback, runsAfterHold},
 		generate: (*choice).planRename,
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: digestsQueue})
 		},
 		processes: map[string]func(*simulation, *running){scribe: (*simulation).startScribe},
-		actions:   map[string]func(*simulation, step){deploysName: (*simulation).deployName},
+		actions:   map[string]func(*simulation, step){deploysName: (*simulation).deployName, acceptsName: inBackground((*simulation).acceptName)},
 		round: func(s *simulation) bool {
 			pending := s.renameOwes() != ""
 			if pending {
+				s.tryAccept(planned[renamePlan](s.plan).Final)
 				s.attendGivenUp(digestsQueue)
 			}
 			return pending
@@ -97,6 +91,7 @@ func (c *choice) planRename() {
 		if c.oneIn(4) {
 			down += time.Minute
 		}
+		c.add(step{At: at + c.time(0, 90*second), For: 2 * time.Minute, Kind: acceptsName, Body: p.Final})
 		for _, slot := range scribes {
 			c.add(step{At: at, For: down, Kind: deploysName, Target: slot, Body: p.Final})
 			if c.oneIn(3) {
@@ -120,21 +115,30 @@ func (s *simulation) deployName(st step) {
 	s.inject(st)
 }
 
+// acceptName repeats an acceptance for a while. It may overlap the next deployment, and that one's acceptance.
+func (s *simulation) acceptName(st step) {
+	for limit := time.Now().Add(st.For); !s.tryAccept(st.Body) && time.Now().Before(limit); {
+		time.Sleep(7 * second)
+	}
+}
+
+func (s *simulation) tryAccept(name string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	request := queues.AcceptScheduleRequest{Type: name, Replaces: otherName[name], Reason: "renamed"}
+	done, err := s.queueOperator(decoder.Source{Queue: digestsQueue}).AcceptSchedule(ctx, request)
+	s.note(acceptsName, name, fmt.Sprint(done, err), 0)
+	return err == nil
+}
+
 // startScribe starts a worker that schedules one name. It has the other handler too, so that every task can end.
 func (s *simulation) startScribe(r *running) {
 	p, state, id := planned[renamePlan](s.plan), stateOf[renameState](s), r.id
-	s.h.mu.Lock()
-	life := scribeLife{started: s.hub.Now(), seq: s.hub.Last(), n: len(s.h.commits) + len(s.h.calls)}
-	s.h.mu.Unlock()
 	state.mu.Lock()
-	life.name = cmp.Or(state.deployed[r.slot], oldName)
+	scheduled := cmp.Or(state.deployed[r.slot], oldName)
 	if s.recovered.Load() {
-		life.name = p.Final
+		scheduled = p.Final
 	}
-	if state.lives == nil {
-		state.lives = map[string]scribeLife{}
-	}
-	state.lives[id] = life
 	state.mu.Unlock()
 
 	w := oneeffect.NewWorker(s.consumerConfig(id, digestsQueue))
@@ -143,8 +147,8 @@ func (s *simulation) startScribe(r *running) {
 			return 0, s.applyEffect(id, keyOfTime(name, t.Payload.Due), t.IdempotencyKey)
 		}, options...)
 	}
-	handle(life.name, oneeffect.WithSchedule(p.Cron, "", p.Missed))
-	handle(otherName[life.name])
+	handle(scheduled, oneeffect.WithSchedule(p.Cron, "", p.Missed))
+	handle(otherName[scheduled])
 	s.runConsumer(r, w, s.clockOf(id))
 }
 
@@ -157,69 +161,34 @@ func (s *simulation) renameOwes() string {
 func (s *simulation) checkRename() {
 	owed, claims := s.renameOwes(), s.claimsByKey(digestsQueue)
 	s.expect(checkEnds, owed == "", "the renamed schedule is unfinished: %s", owed)
-	for name, other := range otherName {
-		items := s.attributed(s.scheduleItems(name))
+	p, first := planned[renamePlan](s.plan), firstHour.Add(time.Hour)
+	superseded := map[int64]bool{} // by time: a write has passed it, and named a later one
+	for name := range otherName {
+		items := s.scheduleItems(name)
+		if len(items) > 0 && !items[0].held() && items[0].Through.Before(first) {
+			first = items[0].Through
+		}
 		for n := 1; n < len(items); n++ {
 			old, next := items[n-1], items[n]
-			s.checkSkipsOfRename(name, old, next, claims)
-			if next.Last.Due.After(old.Last.Due) {
-				s.checkNoRepeat(name, old, next, claims[keyOfTime(other, next.Last.Due)])
+			if old.held() && !next.held() {
+				s.count(map[string]string{oldName: acceptsRollback, newName: acceptsName}[name])
+				if len(timesOf(p.Cron, next.Through, time.Unix(next.Stamp, 0))) > 0 {
+					s.count(runsAfterHold)
+				}
+			}
+			for _, due := range timesOf(p.Cron, old.Through, next.Last.Due.Add(-second)) {
+				superseded[due.Unix()] = superseded[due.Unix()] || next.Skipped > old.Skipped && p.Missed == oneeffect.MissedLatest
 			}
 		}
+	}
+	for _, due := range timesOf(p.Cron, first, firstHour.Add(time.Hour)) {
+		asOld, asNew := len(claims[keyOfTime(oldName, due)]) > 0, len(claims[keyOfTime(newName, due)]) > 0
+		s.expect(checkRenamed, !asOld || !asNew, "%s has started under both names", clockTime(due))
+		s.expect(checkRenamed, asOld || asNew || superseded[due.Unix()] || owed != "", "%s has started under neither name", clockTime(due))
 	}
 	for key, versions := range claims {
 		s.checkOneEffect(key, versions)
 	}
 }
 
-// checkSkipsOfRename checks that a write skips a time only if the other name has started it, or MissedLatest allows that.
-func (s *simulation) checkSkipsOfRename(name string, old, next scheduleItem, claims map[string][]claimVersion) {
-	skipped := slices.DeleteFunc(timesOf(old.Cron, old.Through, next.Through), next.Last.Due.Equal)
-	s.expect(checkRenamed, next.Skipped-old.Skipped == len(skipped), "%s counts %d skipped times up to %s, want %d", next.by, next.Skipped-old.Skipped, clockTime(next.Through), len(skipped))
-	for _, due := range skipped {
-		key := keyOfTime(otherName[name], due)
-		started := len(claims[key]) > 0 && claims[key][0].n < next.write.n
-		listed := slices.ContainsFunc(next.Renamed, func(r struct{ Key string }) bool { return r.Key == key })
-		superseded := planned[renamePlan](s.plan).Missed == oneeffect.MissedLatest && len(timesOf(old.Cron, due, next.clock)) > 0
-		s.expect(checkRenamed, started || superseded && !listed, "%s skips %s, although %s has not started", next.by, clockTime(due), key)
-		if listed {
-			s.count(map[string]string{oldName: skipsAfterRename, newName: skipsAfterReturn}[name])
-		}
-	}
-}
-
-// checkNoRepeat checks a write that names a time. twin has the versions of that time's claim under the other name.
-func (s *simulation) checkNoRepeat(name string, old, next scheduleItem, twin []claimVersion) {
-	life, due := stateOf[renameState](s).lives[next.by], next.Last.Due
-	margin := s.plan.serverClockError() + 3*second // a registration's clock is that exact
-	if !due.Add(margin).Before(life.started) {     // both names may run the times of a rolling deployment
-		return
-	}
-	replaced := s.arrivalOf(otherName[name], life).After(cmp.Or(old.Last.Due, old.Through).Add(margin)) || !due.After(old.TookOver[otherName[name]])
-	started := len(twin) > 0 && twin[0].n < life.n
-	s.expect(checkRenamed, !replaced || !started, "%s names %s, which had started as %s", next.by, clockTime(due), keyOfTime(otherName[name], due))
-	if replaced && len(twin) == 0 {
-		s.count(runsAfterRename)
-	}
-}
-
-// arrivalOf returns when a name was first deployed, or had last taken over, as far as a starting worker can read that.
-func (s *simulation) arrivalOf(name string, reader scribeLife) (at time.Time) {
-	registered := slices.ContainsFunc(s.h.states, func(w stateWrite) bool {
-		return w.ID == workersItemID && w.seq < reader.seq && bytes.Contains(w.Text, []byte(`"schedules":{`+strconv.Quote(name)))
-	})
-	if !registered {
-		return at
-	}
-	for _, life := range stateOf[renameState](s).lives {
-		if life.name == name && (at.IsZero() || life.started.Before(at)) {
-			at = life.started
-		}
-	}
-	for _, item := range s.scheduleItems(name) {
-		if item.write.seq < reader.seq && !s.plan.claimsLag() {
-			at = cmp.Or(item.TookOver[reader.name], at)
-		}
-	}
-	return at
-}
+func (i scheduleItem) held() bool { return len(i.HeldBeside) > 0 || i.ReplacedBy != "" }

@@ -2,7 +2,11 @@ package cosmos
 
 import (
 	"context"
+	"math"
+	"strings"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/schedule"
@@ -46,6 +50,20 @@ func (s Schedules) Write(ctx context.Context, taskType string, item schedule.Sto
 	item.ETag, err = s.d.saveVersion(ctx, o, document, item.ETag)
 	item.Now = o.serverTime()
 	return item, err
+}
+
+// All implements [schedule.Store]. Cosmos DB always indexes the id.
+func (s Schedules) All(ctx context.Context, consumer string) (map[string]schedule.Item, error) {
+	var documents []scheduleDocument
+	query := "SELECT * FROM c WHERE STARTSWITH(c.id, '" + scheduleID("") + "')"
+	err := s.d.onItems(ctx, &operation{name: "list schedules"}, containerClaims, querying(query, &azcosmos.QueryOptions{}, math.MaxInt, &documents))
+	all := map[string]schedule.Item{}
+	for _, d := range documents {
+		if d.Consumer == consumer {
+			all[strings.TrimPrefix(d.ID, scheduleID(""))] = d.Item
+		}
+	}
+	return all, err
 }
 
 // Live implements [schedule.Store].

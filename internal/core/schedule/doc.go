@@ -18,11 +18,13 @@
 //	    replaces it with its own. None of its times runs that passed before it started, or while it yielded.
 //	    An expression with the same times is no change. The stored cron is one that release 0.8.0 parses.
 //	T6  Another consumer takes the item only if no live worker of the item's consumer has the schedule.
-//	T7  A missed time is skipped if it has started under another name: that of a schedule of the same consumer,
-//	    expression and zone, which this worker lacks, and which came in this one's place after this one's last time.
-//	    If this one has had no time yet, it is enough that this worker still has the other's handler.
+//	T7  A new schedule starts no time while its worker lacks another of the consumer, until an operator accepts it.
+//	    Neither does one that has missed a time, if such another came in its place and has reached that time. A
+//	    schedule does not count if it is new and held, is replaced, or has had no worker for 30 days while others ran.
 //	T8  If the old and the new expression have one time a day, week or month, a change gives that period one run. A new
 //	    time is skipped if its period has had a run. If it has passed and the old one has not run, the old one runs.
 //	T9  A start under another key than that of its payload's time is rejected if that time's task may have had an
-//	    effect, or still may, unless the caller asks for it again.
+//	    effect, or still may, unless the caller asks for it again. That includes its task under another name.
+//	T10 A schedule that replaces another continues after that one's last time. The other's item is marked first, and
+//	    names no time until it is accepted in turn. No schedule is replaced while a live worker has it.
 package schedule

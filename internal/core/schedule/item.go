@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -15,7 +16,7 @@ const (
 	MaxLate = message.TaskLifetime
 	// MaxAhead is how long before its time a task may be started by hand, if keys are forgotten. None is forgotten sooner.
 	MaxAhead = message.TaskLifetime
-	// MaxSkips limits Item.Skips and Item.Renamed.
+	// MaxSkips limits Item.Skips.
 	MaxSkips = 10
 
 	maxCounted = 366 * 24 * time.Hour // limits the work of counting missed times
@@ -42,14 +43,16 @@ type Item struct {
 
 	Doubted Period `json:"doubted,omitzero"` // the times that may have run since the point of the last restore
 
-	// The fields below serve T7. They are missing in an item that release 0.7.0 wrote last.
+	// The fields below serve T7 and T10. Release 0.8.0 drops the first four when it writes the item.
 
-	Since time.Time `json:"since,omitzero"` // the schedule was first registered no later than this
-	// TookOver has, for each type that was scheduled in this one's place, when a worker with this one was back.
-	TookOver map[string]time.Time `json:"tookOver,omitempty"`
-	// Renamed has the newest skipped times that such a type has started, oldest first; up to MaxSkips. They are not in
-	// Skips, for which taskctl prints the commands that run them.
-	Renamed []Skip `json:"renamed,omitempty"`
+	HeldBeside []string `json:"heldBeside,omitempty"` // the types of the schedules that this one may be under another name
+	ReplacedBy string   `json:"replacedBy,omitzero"`  // the type that continues this schedule
+	Replaced   Decision `json:"replaced,omitzero"`    // who has declared that
+	Accepted   Decision `json:"accepted,omitzero"`    // who has declared this schedule a job of its own
+
+	Since    time.Time            `json:"since,omitzero"`     // when the schedule began, or the one that it continues
+	TookOver map[string]time.Time `json:"tookOver,omitempty"` // when this schedule came in the place of each of those types
+	Renamed  []Skip               `json:"renamed,omitempty"`  // the times that release 0.8.0 has skipped after a rename; only preserved
 }
 
 // Skip is a time that never starts by itself.
@@ -64,7 +67,11 @@ type Occurrence struct {
 	Due     time.Time `json:"due"`
 	NamedAt time.Time `json:"namedAt"`
 	Claim   string    `json:"claim,omitzero"` // the id of its task, once the start is recorded
+	Type    string    `json:"type,omitzero"`  // the type of its task, if a replaced schedule has named the time
 }
+
+// Key returns the key of the time's task. taskType is that of the item.
+func (o Occurrence) Key(taskType string) string { return Key(cmp.Or(o.Type, taskType), o.Due) }
 
 // Unrecorded reports whether the time is named, and its task is not known to have started.
 func (o Occurrence) Unrecorded() bool { return !o.Due.IsZero() && o.Claim == "" }
@@ -138,10 +145,6 @@ func (i Item) abandon(now time.Time) Item {
 }
 
 func (i *Item) skip(due, now time.Time) {
-	i.Skipped, i.Skips = i.Skipped+1, appendSkip(i.Skips, Skip{Due: due, At: now})
-}
-
-// appendSkip returns a new list, without the oldest entry if the list is full.
-func appendSkip(skips []Skip, s Skip) []Skip {
-	return append(slices.Clip(skips[max(len(skips)-MaxSkips+1, 0):]), s)
+	i.Skipped++
+	i.Skips = append(slices.Clip(i.Skips[max(len(i.Skips)-MaxSkips+1, 0):]), Skip{Due: due, At: now})
 }

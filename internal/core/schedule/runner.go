@@ -37,6 +37,8 @@ type Store interface {
 	Read(ctx context.Context, taskType string) (Stored, error)
 	// Write replaces the version with s.ETag, or creates the item if that is empty.
 	Write(ctx context.Context, taskType string, s Stored) (Stored, error)
+	// All returns the items of a consumer, by type. They may be stale.
+	All(ctx context.Context, consumer string) (map[string]Item, error)
 	// Live returns the schedules that live workers have for the type. The worker that started last comes first.
 	Live(ctx context.Context, taskType string) ([]Owner, error)
 	// Deployments returns the registered configurations of a consumer's workers.
@@ -58,7 +60,7 @@ type Runner struct {
 	// ClaimID returns the id that Start returns.
 	ClaimID   func(taskType, key string) string
 	Schedules map[string]message.Schedule // all of this worker's, by type
-	Handlers  []string                    // the types that this worker can run
+	Source    string                      // the flags with which taskctl selects this worker's source
 	Log       *slog.Logger                // has the attribute "type"
 
 	item     Stored
@@ -66,7 +68,6 @@ type Runner struct {
 	named    time.Time  // the time that this worker has named last, or may have
 	yielded  time.Time  // when this worker first read the item, or last left the schedule to a live worker
 	standsBy bool       // another consumer has the schedule
-	punctual bool       // this worker has searched for renames, and no time has had to wait since
 }
 
 var retryAfter = backoff.Policy{Min: time.Second, Max: Interval}
@@ -96,11 +97,19 @@ func overtaken(err error) bool {
 // step reads the item, does what is due, and returns how long to wait before the next step.
 func (r *Runner) step(ctx context.Context) (time.Duration, error) {
 	err := r.use(r.Store.Read(ctx, r.Type))
-	switch r.yielded = cmp.Or(r.yielded, r.item.Now); {
+	r.yielded = cmp.Or(r.yielded, r.item.Now)
+	ours := r.item.Consumer == r.Own.Consumer
+	if ours {
+		err = r.reviewHold(ctx)
+	}
+	switch {
 	case err != nil:
 		return 0, err
 	case r.item.ETag == "":
-		return r.replace(ctx, Item{Owner: r.Own, Through: r.item.Now})
+		return r.create(ctx)
+	case ours && r.item.Held(): // T7, T10
+		r.warnHeld(ctx)
+		return Interval, nil
 	case r.item.Owner != r.Own:
 		return r.contest(ctx)
 	}
@@ -132,10 +141,6 @@ func (r *Runner) contest(ctx context.Context) (wait time.Duration, _ error) {
 			return wait, err
 		}
 	}
-	skipped, err := r.skipRenamed(ctx) // adopt would list those times as not run
-	if skipped || err != nil {
-		return 0, err
-	}
 	next, err := r.adopt(ctx)
 	if err != nil {
 		return 0, err
@@ -146,7 +151,7 @@ func (r *Runner) contest(ctx context.Context) (wait time.Duration, _ error) {
 // replace stores an item with this worker's schedule.
 func (r *Runner) replace(ctx context.Context, next Item) (time.Duration, error) {
 	err := r.write(ctx, next, "the schedule has changed")
-	if err != nil {
+	if err != nil || next.Held() {
 		return 0, err
 	}
 	r.Log.LogAttrs(ctx, slog.LevelInfo, "schedule set", slog.String("cron", next.Expression()), slog.String("zone", next.Zone),
@@ -156,10 +161,6 @@ func (r *Runner) replace(ctx context.Context, next Item) (time.Duration, error) 
 
 // advance starts at most one task of the stored schedule.
 func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
-	skipped, err := r.skipRenamed(ctx)
-	if skipped || err != nil {
-		return 0, err
-	}
 	now, last := r.item.Now, r.item.Last
 	if last.Unrecorded() {
 		if left := Interval - now.Sub(last.NamedAt); left > 0 && !last.Due.Equal(r.named) {
@@ -179,7 +180,6 @@ func (r *Runner) advance(ctx context.Context) (time.Duration, error) {
 	}
 	ready, err := r.ready(ctx, next)
 	if !ready {
-		r.punctual = r.punctual && err != nil
 		return r.pollAfter(message.Latest(next, last.NamedAt)), err
 	}
 	named := r.item.name(r.times, now)
@@ -208,7 +208,7 @@ func (r *Runner) ready(ctx context.Context, due time.Time) (bool, error) {
 	}
 	if wait.Running {
 		r.Log.LogAttrs(ctx, slog.LevelWarn, "the next task of a schedule starts although the previous one has not ended", slog.String("task", previous.ID),
-			slog.String("key", Key(r.Type, r.item.Last.Due)), slog.String("remedy", "check the previous task with taskctl get"))
+			slog.String("key", r.item.Last.Key(r.Type)), slog.String("remedy", "check the previous task with taskctl get"))
 	}
 	return true, nil
 }
@@ -221,7 +221,7 @@ func (r *Runner) start(ctx context.Context) (_ time.Duration, err error) {
 	if r.item.Now.Sub(due) > MaxLate { // T4; the claim of an earlier start may have expired
 		return time.Second, r.write(ctx, next.abandon(r.item.Now), "a start was interrupted over 21 days ago, so its task may have run")
 	}
-	next.Last.Claim, err = r.Start(ctx, r.Type, Key(r.Type, due), Payload(due))
+	next.Last.Claim, err = r.Start(ctx, cmp.Or(next.Last.Type, r.Type), next.Last.Key(r.Type), Payload(due))
 	if errors.Is(err, ErrRejected) {
 		return time.Second, r.write(ctx, next.abandon(r.item.Now), err.Error())
 	}
@@ -231,32 +231,19 @@ func (r *Runner) start(ctx context.Context) (_ time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
-	r.Log.LogAttrs(ctx, slog.LevelInfo, "scheduled task started", slog.String("task", next.Last.Claim), slog.String("key", Key(r.Type, due)))
+	r.Log.LogAttrs(ctx, slog.LevelInfo, "scheduled task started", slog.String("task", next.Last.Claim), slog.String("key", next.Last.Key(r.Type)))
 	return r.untilNext(), nil
 }
 
 // write replaces the item, unless another worker has. why is logged if the new version skips times.
 func (r *Runner) write(ctx context.Context, next Item, why string) error {
 	skipped := next.Skipped - r.item.Skipped
-	err := r.save(ctx, next)
-	if err == nil {
-		r.warnSkipped(ctx, skipped, why)
-	}
-	return err
-}
-
-// save is write without the log.
-func (r *Runner) save(ctx context.Context, next Item) error {
-	next.Since = cmp.Or(next.Since, r.item.Through, next.Through)
-	return r.use(r.Store.Write(ctx, r.Type, Stored{Item: next, ETag: r.item.ETag}))
-}
-
-// warnSkipped logs that the last write has added count times to the item's Skips.
-func (r *Runner) warnSkipped(ctx context.Context, count int, why string) {
-	if count > 0 {
-		r.Log.LogAttrs(ctx, slog.LevelWarn, "scheduled times skipped", slog.Int("count", count), slog.String("key", Key(r.Type, r.item.Skips[len(r.item.Skips)-1].Due)), slog.String("cause", why),
+	err := r.use(r.Store.Write(ctx, r.Type, Stored{Item: next, ETag: r.item.ETag}))
+	if err == nil && skipped > 0 {
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "scheduled times skipped", slog.Int("count", skipped), slog.String("key", Key(r.Type, r.item.Skips[len(r.item.Skips)-1].Due)), slog.String("cause", why),
 			slog.String("missed", r.item.Missed), slog.String("remedy", "taskctl schedules lists the skipped times, and how to run those that are needed"))
 	}
+	return err
 }
 
 // use makes the result of a read or write the current item.

@@ -3,14 +3,10 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/tasks"
@@ -19,6 +15,7 @@ import (
 
 func (a *app) accept() *cobra.Command {
 	var r queues.AcceptRequest
+	var schedule queues.AcceptScheduleRequest
 	var sameNamespace bool
 	t := &target{app: a, readsClaims: true}
 	c := &cobra.Command{
@@ -55,13 +52,21 @@ repeat with the same --reason only lists what is in doubt.`,
 	flags.StringVar(&r.Reason, "reason", "", "reason to record (required, except with --dry-run)")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "show what would change, and write nothing")
 	c.MarkFlagsMutuallyExclusive("restored", "moved")
+	addScheduleFlags(c, &schedule)
+	for _, other := range []string{"format", "key", "type-from", "type", "same-keys", "same-namespace", "moved", "restored"} {
+		c.MarkFlagsMutuallyExclusive("schedule", other)
+	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := t.requireSource(c); err != nil {
+			return err
+		}
+		if flags.Changed("schedule") || flags.Changed("replaces") {
+			schedule.Reason, schedule.DryRun = r.Reason, r.DryRun
+			return t.acceptSchedule(c.Context(), schedule)
+		}
 		r.Format, r.Key, r.TypeFrom = valueIfSet(c, "format"), valueIfSet(c, "key"), valueIfSet(c, "type-from")
 		if !slices.ContainsFunc([]string{"format", "key", "type-from"}, flags.Changed) && (r.SameKeys || !sameNamespace && !r.Moved && !r.Restored) {
 			return command.Usage(errors.New("the command names no new value"), "copy it from the worker's error, or see taskctl accept --help")
-		}
-		if err := t.requireSource(c); err != nil {
-			return err
 		}
 		return t.accept(c.Context(), r, sameNamespace)
 	}
@@ -110,58 +115,4 @@ func (t *target) accept(ctx context.Context, r queues.AcceptRequest, sameNamespa
 		defer a.printNext(t.afterRestore(done.Restored))
 	}
 	return a.Print(done, nil, rows)
-}
-
-func restoredRows(r *queues.Restoration, dryRun bool) [][]string {
-	rows := [][]string{{pastTense("failed", dryRun) + " as Restored", strconv.Itoa(len(r.Tasks))}}
-	for _, task := range r.Tasks[:min(len(r.Tasks), shownUnfinished)] {
-		rows = append(rows, []string{"", plain(task.Key + ", claim " + task.Claim)})
-	}
-	rows = append(rows, []string{"still sleeping", strconv.Itoa(r.Sleeping)})
-	for _, key := range r.MayHaveRun[:min(len(r.MayHaveRun), shownUnfinished)] {
-		rows = append(rows, []string{"may have run", plain(key)})
-	}
-	if max(len(r.Tasks), len(r.MayHaveRun)) > shownUnfinished {
-		rows = append(rows, []string{"…", "-o json lists them all"})
-	}
-	return rows
-}
-
-// afterRestore returns what no record shows after a restore, so that a person must check it.
-func (t *target) afterRestore(r *queues.Restoration) []string {
-	next := []string{
-		"before you start the workers, take the keys of the tasks that began after the restore point from the downstream, or a resend runs them again: " +
-			commandLine("mark-done", nil, "--file FILE --message-type TYPE", t.flags(), "--reason TEXT"),
-		"repeat each cancel, signal, erase, mark and pause since the restore point; an exclusive task that has failed since then no longer blocks its key",
-	}
-	if len(r.MayHaveRun) > 0 {
-		next = append(next, "look in the downstream for each time that may have run: no worker starts it")
-	}
-	if len(r.Tasks) > 0 {
-		next = append(next, "check every remaining step of each failed task in the downstream; for the commands that end one: "+commandLine("get", []string{r.Tasks[0].Claim}, t.flags()))
-	}
-	return next
-}
-
-// addIdentity shows what the consumer's workers must have, and warns if a worker with the connections of taskctl would exit.
-func (d *deployment) addIdentity(ctx context.Context, a *app, db *cosmos.Database, fleet registry.Fleet, source string) {
-	current := fleet.Current(source)
-	i := slices.IndexFunc(current, func(r registry.Registration) bool { return len(r.Types) > 0 })
-	if i < 0 {
-		return
-	}
-	name := "consumer " + plain(current[i].Consumer)
-	id, err := storeSource(db, fleet, current[i].Setup).Identity(ctx, registry.NamespaceOf(a.BrokerHost()), a.Endpoint)
-	if err != nil {
-		d.findings = append(d.findings, finding{Check: name, State: stateUnknown, Detail: "not checked: its identity: " + plain(err.Error())})
-		return
-	}
-	for _, difference := range id.Differences {
-		cause, remedy, _ := strings.Cut(difference, ".\n  ")
-		d.warn(name, plain("a worker would exit: "+cause), plain(strings.ReplaceAll(remedy, "\n  ", "; ")))
-	}
-	if len(id.Differences) == 0 {
-		recorded := id.Handlers[current[i].Types[0]].Newest().Flags()
-		d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: plain(fmt.Sprintf("handler %q runs with %s", current[i].Types[0], recorded))})
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -25,8 +24,7 @@ func (a *app) schedules() *cobra.Command {
 expression, last task and next time, and why it waits. Times are in UTC.
 
 A missed time has passed and has not started yet. A skipped time never starts by itself:
-the command prints how to run each of the last ten, for 21 days or until it has a task.
-For a time that started under another name before a rollback, it prints that task's key.`,
+the command prints how to run each of the last ten, for 21 days or until it has a task.`,
 		Example: `  taskctl schedules --queue jobs`,
 	}
 	t := &target{app: a, readsClaims: true, everywhere: true}
@@ -60,9 +58,6 @@ func (t *target) listSchedules(ctx context.Context) error {
 		if last.Status == string(tasks.Failed) {
 			next = append(next, v.Type+": its last task has failed; for the next steps: "+commandLine("get", []string{last.Key}, t.flags()))
 		}
-		for _, task := range v.Renamed {
-			next = append(next, v.Type+": "+formatTime(task.Due)+" was skipped, because it had started under another name, as "+task.Key+when(task.Unfinished(), "; but that task is "+task.Status+": "+finishRenamed(task, t.flags())))
-		}
 		for _, due := range v.NotRun {
 			next = append(next, v.Type+": only if this skipped time is needed: "+commandLine("start", []string{schedule.Key(v.Type, due), v.Type}, t.flags()))
 		}
@@ -72,11 +67,6 @@ func (t *target) listSchedules(ctx context.Context) error {
 		fmt.Fprintf(a.Stderr, "no current worker of %s has a schedule\n", t.source.Entity())
 	}
 	return err
-}
-
-// finishRenamed returns the advice for an unfinished task of a schedule's other name, whose handler a rollback may have removed.
-func finishRenamed(task queues.ScheduledTask, flags string) string {
-	return "deploy its handler without the schedule, unless a worker has it; then, for the next steps: " + commandLine("get", []string{task.Key}, flags)
 }
 
 // addSchedules checks the schedules of a source's current workers. A late one is broken, and one that waits for another
@@ -99,13 +89,9 @@ func (d *deployment) addSchedules(ctx context.Context, db *cosmos.Database, flee
 		if v.Missed > 0 {
 			state = fmt.Sprintf("%d missed since %s", v.Missed, formatTime(v.FirstMissed))
 		}
-		unfinished := slices.IndexFunc(v.Renamed, queues.ScheduledTask.Unfinished)
 		switch w := v.Waiting; {
 		case w == nil && v.Last != nil && v.Last.Status == string(tasks.Failed):
 			d.warn(name, plain(state+"; its last task has failed"), plain("for the next steps: "+commandLine("get", []string{v.Last.Key}, op.From.Flags())))
-		case w == nil && unfinished >= 0:
-			task := v.Renamed[unfinished]
-			d.warn(name, plain(state+"; "+task.Key+", which has one of its times under another name, is "+task.Status), plain(finishRenamed(task, op.From.Flags())))
 		case w == nil && len(v.NotRun) > 0 && v.Policy == message.MissedAll:
 			d.warn(name, state+"; skipped times have not run", "taskctl schedules shows how to run them")
 		case w == nil:

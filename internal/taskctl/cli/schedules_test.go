@@ -98,50 +98,36 @@ func TestSchedules_AreLateIfLiveWorkersCannotStartATime(t *testing.T) {
 	})
 }
 
-func TestSchedules_ShowTheTaskOfARenamedSchedule(t *testing.T) {
+// A start by hand repeats no time of the other name, before or after the acceptance (schedule/T9).
+func TestAccept_ContinuesARenamedSchedule(t *testing.T) {
 	for name, typing := range messageTypings {
 		t.Run(name, func(t *testing.T) {
 			inShop(t, func(s *shop) {
-				for _, handler := range []int{0, 1} {
-					stop := s.startWorker(typing, everyFiveMinutes(handler, message.MissedAll))
-					time.Sleep(6 * time.Minute)
-					stop()
-				}
-				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
-				if shown := s.expect("schedules", command.ExitOK, "ship & 00:10:00 & approve@2000-01-01T00:10:00Z"); shown.names("taskctl start") {
-					t.Errorf("a command would run the time again:\n%+v", shown)
-				}
-				s.expect("schedules -o json", command.ExitOK, `"missed": 0 | "skipped": 1 | "renamed" | "key": "approve@2000-01-01T00:10:00Z"`)
-				s.expect("signal approve@2000-01-01T00:10:00Z approval {} --message-type=approve", command.ExitOK, "accepted")
-				time.Sleep(time.Second)
-				s.expect("doctor", command.ExitOK, "schedule ship & holds")
-				s.expectCalls(1)
-			})
-		})
-	}
-}
+				const accept, byHand = "accept --schedule approve --replaces ship", "start approve@2000-01-01T00:05:00Z approve"
+				stop := s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
+				s.expect(accept+" --reason=r", command.ExitFailed, `"approve" & "ship" & deploy`)
+				s.startWorker(typing, everyFiveMinutes(1, message.MissedAll))
+				time.Sleep(6 * time.Minute)
+				s.expect(accept+" --reason=r", command.ExitFailed, `live worker & "ship"`)
+				stop()
+				s.expect("schedules", command.ExitOK, "approve & held | taskctl accept --queue orders & --schedule approve --replaces ship")
+				s.expect("doctor", command.ExitFailed, "schedule approve & taskctl accept")
+				s.expect(byHand, command.ExitFailed, "ship@2000-01-01T00:05:00Z & --again")
 
-// A failing job is why a rename is rolled back. Its time is skipped all the same, so an operator must finish its task.
-func TestSchedules_WarnOfAnUnfinishedTaskOfARenamedSchedule(t *testing.T) {
-	for name, typing := range messageTypings {
-		t.Run(name, func(t *testing.T) {
-			inShop(t, func(s *shop) {
-				for _, handler := range []int{0, 1} { // the second waits for a signal
-					stop := s.startWorker(typing, everyFiveMinutes(handler, message.MissedAll))
-					time.Sleep(6 * time.Minute)
-					stop()
-				}
-				s.startWorker(typing, everyFiveMinutes(0, message.MissedAll))
-				const key = "approve@2000-01-01T00:10:00Z"
-				s.expect("schedules", command.ExitOK, "RUNNING & taskctl get '"+key+"' --queue orders")
-				s.expect("doctor", command.ExitOK, "schedule ship & warning & RUNNING & taskctl get '"+key+"' --queue orders")
-				s.expect("get "+key, command.ExitOK, "RUNNING")
-
-				s.expect("cancel "+key+" --reason=r", command.ExitOK, "CANCELLED")
-				s.expect("doctor", command.ExitOK, "schedule ship & holds")
+				s.expect(accept, command.ExitUsage, "--reason")
+				s.expect("accept --replaces ship --reason=r", command.ExitUsage, "--schedule")
+				s.expect("accept --schedule approve --replaces= --reason=r", command.ExitUsage, "--replaces")
+				s.expect("accept --schedule ship --replaces ship --reason=r", command.ExitUsage, "itself")
+				s.expect("accept --schedule approve --replaces shop --reason=r", command.ExitFailed, `"shop" & "ship"`)
+				s.expect(accept+" --dry-run -o json", command.ExitOK, `"after": "2000-01-01T00:05:00Z" | "dryRun": true`)
+				s.expect(accept+" --reason=r -o json", command.ExitOK, `"repeated": false`)
+				s.expect(accept+" --reason=r -o json", command.ExitOK, `"repeated": true`)
+				s.expect("schedules", command.ExitOK, "approve & ship@2000-01-01T00:05:00Z & COMPLETED")
+				s.expect("doctor", command.ExitOK, "schedule approve & holds")
+				s.expect(byHand, command.ExitFailed, "ship@2000-01-01T00:05:00Z & --again")
+				time.Sleep(5 * time.Minute)
+				s.expect("schedules", command.ExitOK, "approve@2000-01-01T00:10:00Z & RUNNING")
 				s.expectCalls(1)
-				s.expect("start ship@2000-01-01T00:10:00Z ship --wait", command.ExitOK, "COMPLETED")
-				s.expectCalls(2)
 			})
 		})
 	}

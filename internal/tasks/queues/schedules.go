@@ -29,6 +29,7 @@ const lateAfter = 2 * schedule.Interval
 // The values of ScheduleWait.Reason.
 const (
 	ScheduleElsewhere = "other-consumer"
+	ScheduleHeld      = "held"
 	SchedulePaused    = "paused"
 	ScheduleNoWorker  = "no-worker"
 	ScheduleOverlaps  = "previous-task"
@@ -50,8 +51,6 @@ type ScheduleView struct {
 	Skipped     int       `json:"skipped"` // the times that never start by themselves
 	// NotRun has those of the newest skipped times that have no task, oldest first.
 	NotRun []time.Time `json:"notRun,omitempty"`
-	// Renamed has the tasks of the newest times that were skipped because they had started under another name, oldest first.
-	Renamed []ScheduledTask `json:"renamed,omitempty"`
 
 	Waiting *ScheduleWait `json:"waiting,omitzero"`
 	Late    bool          `json:"late"` // a missed time should have started, and no rule of the schedule delays it
@@ -63,11 +62,6 @@ type ScheduledTask struct {
 	Due    time.Time `json:"due"`
 	Claim  string    `json:"claim,omitzero"`  // absent until its start is recorded
 	Status string    `json:"status,omitzero"` // absent until then, and once its claim is forgotten
-}
-
-// Unfinished reports whether the task exists, and has neither completed nor been cancelled.
-func (t ScheduledTask) Unfinished() bool {
-	return t.Status == claim.StatusFailed.Name() || t.Status == claim.StatusInProgress.Name()
 }
 
 // ScheduleWait is why a schedule starts no task.
@@ -90,7 +84,7 @@ func (o *Source) Schedules(ctx context.Context) (views []ScheduleView, _ error) 
 	for _, taskType := range slices.Sorted(maps.Keys(registered)) {
 		s := scheduleState{
 			taskType: taskType, own: schedule.Owner{Consumer: o.ConsumerName(), Schedule: registered[taskType]},
-			pause: circumstances.Types.Pause(taskType),
+			pause: circumstances.Types.Pause(taskType), source: AcceptFlags(o.From, o.ConsumerName()),
 		}
 		err = o.readSchedule(ctx, o.Records.Schedules(), &s)
 		if err != nil {
@@ -164,12 +158,24 @@ func (o *Source) checkAgain(ctx context.Context, setup registry.Setup, r StartRe
 	if inner, quoted := content.Unquote(r.Payload); quoted {
 		due, found = schedule.DueIn(inner)
 	}
-	key := schedule.Key(r.Type, due)
-	if !found || r.Scheduled && r.Key == key {
+	if !found {
 		return nil
 	}
+	item, err := o.Records.Schedules().Read(ctx, r.Type)
+	names := item.OtherNames()
+	if !r.Scheduled || r.Key != schedule.Key(r.Type, due) {
+		names = append(names, r.Type)
+	}
 	setup.Consumer = o.ConsumerName()
-	c, err := o.manager().ReadPrimary(ctx, OccurrenceID(setup, r.Type, key))
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = o.checkNoEffect(ctx, setup, names[i], schedule.Key(names[i], due))
+	}
+	return err
+}
+
+// checkNoEffect is the part of checkAgain for one task of the time.
+func (o *Source) checkNoEffect(ctx context.Context, setup registry.Setup, taskType, key string) error {
+	c, err := o.manager().ReadPrimary(ctx, OccurrenceID(setup, taskType, key))
 	var state string
 	switch {
 	case err != nil, c == nil, c.AwaitsMessage():
@@ -215,13 +221,13 @@ type scheduleState struct {
 	taskType string
 	own      schedule.Owner
 	pause    typestate.Pause
+	source   string // its flags for taskctl
 
 	item     schedule.Stored
 	times    cron.Times
 	live     []schedule.Owner
 	previous *claim.Stored // the task of item.Last, or nil
 	notRun   []time.Time
-	renamed  []ScheduledTask
 	served   time.Time // when the oldest live worker with the schedule started
 }
 
@@ -243,18 +249,21 @@ func (o *Source) readSchedule(ctx context.Context, store schedule.Store, s *sche
 	if err == nil {
 		s.notRun, err = o.skippedWithoutTask(ctx, s.taskType, s.item)
 	}
-	if err == nil {
-		s.renamed, err = o.renamedTasks(ctx, s.item)
-	}
-	s.served = s.item.Now
+	s.served = o.servedSince(s.taskType, s.item.Now)
+	return err
+}
+
+// servedSince returns when the oldest current worker with a schedule started, or else now.
+func (o *Source) servedSince(taskType string, now time.Time) time.Time {
+	since := now
 	for _, r := range o.Fleet.Current(o.From.Entity()) {
 		for _, w := range r.Workers {
-			if _, has := r.Schedules[s.taskType]; has && w.StartedAt.Before(s.served) {
-				s.served = w.StartedAt
+			if _, has := r.Schedules[taskType]; has && w.StartedAt.Before(since) {
+				since = w.StartedAt
 			}
 		}
 	}
-	return err
+	return since
 }
 
 // skippedWithoutTask returns the skipped times that no operator has started. It omits those that were skipped so long ago
@@ -277,35 +286,14 @@ func (o *Source) skippedWithoutTask(ctx context.Context, taskType string, item s
 	return times, nil
 }
 
-// renamedTasks returns the tasks that another name has started for the times that the schedule has recently skipped.
-func (o *Source) renamedTasks(ctx context.Context, item schedule.Stored) (renamed []ScheduledTask, _ error) {
-	setup, _ := o.WorkflowSetup()
-	setup.Consumer = item.Consumer
-	for _, skip := range item.Renamed {
-		if item.Now.Sub(skip.At) > schedule.MaxLate {
-			continue
-		}
-		task := ScheduledTask{Key: skip.Key, Due: skip.Due, Claim: OccurrenceID(setup, strings.TrimSuffix(skip.Key, schedule.Key("", skip.Due)), skip.Key)}
-		c, err := o.manager().ReadPrimary(ctx, task.Claim)
-		if err != nil {
-			return nil, err
-		}
-		if c != nil {
-			task.Status = c.Status.Name()
-		}
-		renamed = append(renamed, task)
-	}
-	return renamed, nil
-}
-
 func (s *scheduleState) view() ScheduleView {
 	item := s.item
 	v := ScheduleView{
 		Type: s.taskType, Cron: item.Expression(), Zone: item.Zone, Policy: item.Missed,
-		Next: item.Next(s.times, message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun, Renamed: s.renamed,
+		Next: item.Next(s.times, message.Latest(item.Through, item.Now)), Skipped: item.Skipped, NotRun: s.notRun,
 	}
 	if last := item.Last; !last.Due.IsZero() {
-		v.Last = &ScheduledTask{Key: schedule.Key(s.taskType, last.Due), Due: last.Due, Claim: last.Claim}
+		v.Last = &ScheduledTask{Key: last.Key(s.taskType), Due: last.Due, Claim: last.Claim}
 	}
 	if s.previous != nil {
 		v.Last.Status = s.previous.Claim.Status.Name()
@@ -322,7 +310,7 @@ func (s *scheduleState) view() ScheduleView {
 	return v
 }
 
-// wait returns why the schedule starts no task, or nil, and whether that makes it late. It follows schedule/T3 and T6.
+// wait returns why the schedule starts no task, or nil, and whether that makes it late. It follows schedule/T3, T6 and T7.
 func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 	now, owner := s.item.Now, s.item.Consumer
 	isLive := func(consumer string) bool {
@@ -336,6 +324,9 @@ func (s *scheduleState) wait(v ScheduleView) (_ *ScheduleWait, late bool) {
 	switch {
 	case owner != s.own.Consumer && isLive(owner):
 		return &ScheduleWait{ScheduleElsewhere, fmt.Sprintf("the workers of consumer %q run it", owner), "if both consumers should run it, give their handlers different names"}, false
+	case s.item.Held():
+		cause, remedy := s.item.Hold(s.taskType, s.source)
+		return &ScheduleWait{ScheduleHeld, cause, remedy}, v.Missed > 0
 	case wait.Paused:
 		return &ScheduleWait{SchedulePaused, strings.TrimSuffix("its type is paused: "+s.pause.Reason, ": "), "once the reason is gone, run taskctl resume " + s.taskType}, false
 	case !isLive(s.own.Consumer):

@@ -35,7 +35,7 @@ func (s *Service) runSchedules(ctx context.Context) (stop func()) {
 			Type: name, Own: schedule.Owner{Consumer: setup.Consumer, Schedule: own}, Store: db.Schedules(),
 			Claims: &claim.Manager{Store: db.Claims(), Timeout: operatorTimeout}, Pauses: db.Types().Pauses, Start: s.startOccurrence,
 			ClaimID: func(taskType, key string) string { return queues.OccurrenceID(setup, taskType, key) }, Schedules: setup.Schedules,
-			Handlers: setup.Types, Log: s.deps.Log.With(slog.String("type", name)),
+			Source: queues.AcceptFlags(s.cfg.source(), setup.Consumer), Log: s.deps.Log.With(slog.String("type", name)),
 		}
 		running.Go(func() { runner.Run(ctx) })
 	}
@@ -45,8 +45,9 @@ func (s *Service) runSchedules(ctx context.Context) (stop func()) {
 	}
 }
 
+// startOccurrence sets Again, because the schedule's item has decided that the time is to run.
 func (s *Service) startOccurrence(ctx context.Context, taskType, key string, payload []byte) (string, error) {
-	started, err := s.startTask(ctx, queues.StartRequest{Ref: tasks.Ref{Key: key}, Type: taskType, Payload: payload, Scheduled: true})
+	started, err := s.startTask(ctx, queues.StartRequest{Ref: tasks.Ref{Key: key}, Type: taskType, Payload: payload, Scheduled: true, Again: true})
 	if tasks.IsFinal(err) {
 		err = fmt.Errorf("%w: %w", schedule.ErrRejected, err)
 	}
