@@ -22,10 +22,11 @@ func (c *Claim) Restored() bool {
 }
 
 // Restore decides what becomes of a claim in a restored database. now is by the clock of Cosmos DB. It spares a workflow
-// whose Sleep has not ended, because that cannot have continued.
+// whose Sleep has not ended, because that cannot have continued. That needs a margin: now has whole seconds, and the
+// Sleep ends by the clock of Service Bus.
 func Restore(current *Claim, age time.Duration, now time.Time, owner string) (next Claim, write bool) {
 	switch {
-	case current == nil, current.Finished(), current.AwaitsMessage(), current.sleepsAt(now):
+	case current == nil, current.Finished(), current.AwaitsMessage(), current.sleepsAt(now.Add(OperatorMargin)):
 		return Claim{}, false
 	case current.Restored(): // a repeat, or a restore to a time after an earlier one
 		next = keepingAge(current, age)
