@@ -143,6 +143,7 @@ var limitConstants = map[string]string{
 	"Wait of a call that has moved":                            "claim.HandlerWait",
 	"Wait for an exclusive key":                                "message.DefaultDeadline",
 	"Lateness of a task's message":                             "claim.OverdueAfter",
+	"A removed schedule's hold on new ones":                    "schedule.lapseAfter",
 	"Lateness of a schedule's time":                            "schedule.MaxLate",
 	"A schedule's wait for its previous task":                  "schedule.MaxOverlapWait",
 	"Retries of a `sqltx` step":                                "sqltx.keyWindow",
