@@ -103,6 +103,7 @@ var queueMutants = []struct {
 	{"any replay of a restored task counts as an assertion", misreading(func(c *claim.Claim, req *claim.Request) {
 		req.Asserted = req.Asserted || c.Restored()
 	}), noClaim, secondEffect},
+	{"a worker ignores its previous handlers", misreading(func(_ *claim.Claim, req *claim.Request) { req.Previous = nil }), noClaim, neverFinishes},
 	{"a cancel takes a valid lease", stopping(func(old, next *claim.Claim) {
 		if old.Status == claim.StatusInProgress {
 			next.Status = claim.StatusCancelled

@@ -10,13 +10,6 @@ import (
 // restore takes s as the point of a restore, after which anything may have happened. No message may then run the task,
 // and no operator may repair it or resolve one step, but an assertion must continue it (claim/C49).
 func (m *queueModel) restore(s queueState) {
-	for len(m.restored) <= int(s.claim) {
-		m.restored = append(m.restored, false)
-	}
-	if m.restored[s.claim] {
-		return
-	}
-	m.restored[s.claim] = true
 	c, failed := claim.Restore(m.claims.get(s.claim), 0, time.Time{}, "operator")
 	if !failed {
 		return
@@ -33,11 +26,9 @@ func (m *queueModel) restore(s queueState) {
 		}
 	}
 	m.require(&s, c.Repairable() != nil && result(resolveStep) == refused && c.Effect() == journal.EffectUnknown, secondEffect)
-	_, state, _ := claim.Acquire(&c, 0, claim.Request{
-		Identity: payloadOf(&c).identity(), Replay: claim.Replay{Run: c.Run + 1, Asserted: true},
-		Handler: claim.Handler{Plan: journal.NextStep(queueStep, 0), KeyWindow: journal.KeyWindow{Length: time.Hour}},
-		Source:  claim.ExistingQueue, NotAfter: later, Now: func() time.Time { return now },
-	}, "worker", flowPolicy)
+	asserted := queueMessage{payloadOf(&c), c.Run + 1, plainMessage}.request()
+	asserted.Asserted = true
+	_, state, _ := claim.Acquire(&c, 0, asserted, "worker", flowPolicy)
 	if m.require(&s, state.Kind == claim.Acquired || c.CancelRequested, neverFinishes); s.violation != noViolation {
 		m.emit(s, "the database is restored")
 	}

@@ -116,18 +116,22 @@ func (s *queueState) choose(p payload) {
 	s.wanted, s.owed = p, s.owed && p == s.wanted
 }
 
+func (q queueMessage) request() claim.Request {
+	req := claim.Request{
+		Identity: q.payload.identity(),
+		Replay:   claim.Replay{Run: q.run, Body: q.payload.body(), Resubmitted: q.kind == resubmittedMessage, NewKey: q.kind == repairMessage},
+		Handler:  claim.Handler{Plan: journal.NextStep(queueStep, 0), KeyWindow: journal.KeyWindow{Length: time.Hour}},
+		Source:   claim.ExistingQueue, NotAfter: later, Resumes: q.kind != plainMessage, Now: func() time.Time { return now },
+	}
+	if q.kind != plainMessage {
+		req.Repair = &claim.Repair{}
+	}
+	return req
+}
+
 func (m *queueModel) acquire(q queueMessage) queueChange {
 	return func(c *claim.Claim, age time.Duration) (claim.Claim, bool, string) {
-		req := claim.Request{
-			Identity: q.payload.identity(),
-			Replay:   claim.Replay{Run: q.run, Body: q.payload.body(), Resubmitted: q.kind == resubmittedMessage, NewKey: q.kind == repairMessage},
-			Handler:  claim.Handler{Plan: journal.NextStep(queueStep, 0), KeyWindow: journal.KeyWindow{Length: time.Hour}},
-			Source:   claim.ExistingQueue, NotAfter: later, Resumes: q.kind != plainMessage, Now: func() time.Time { return now },
-		}
-		if q.kind != plainMessage {
-			req.Repair = &claim.Repair{}
-		}
-		next, state, write := m.rules.acquire(c, age, req, "worker", flowPolicy)
+		next, state, write := m.rules.acquire(c, age, q.request(), "worker", flowPolicy)
 		if state.Kind == claim.Acquired {
 			return next, write, acquired
 		}

@@ -85,7 +85,7 @@ type queueModel struct {
 	claims    claims
 	decisions map[queueInput]queueDecision
 	emit      func(queueState, string)
-	restored  []bool // by claim: restore has checked it
+	checked   map[int]bool // the claims that checkClaimOnce has seen
 }
 
 // queueChange decides on a claim, which may be nil. result is what the deciding process learns.
@@ -229,7 +229,7 @@ func exploreQueue(t *testing.T, r queueRules, variant queueCase, only violation)
 			m.deliver(s)
 			m.work(s)
 			m.operate(s)
-			m.restore(s)
+			m.checkClaimOnce(s)
 			if variant == withStarts {
 				m.start(s)
 			}
