@@ -47,7 +47,7 @@ func Reasons() []string {
 	return []string{
 		OutcomeUnknown, DownstreamRejected, InvalidPayload, AttemptsExhausted, DeadlinePassed, KeyWindowPassed, TooOld,
 		IdempotencyKeyReused, HandlerChanged, StepResolved, WorkflowFailed, WorkflowStopped, ClaimMissing, InvalidMessage,
-		UnknownTaskType, MessageExpired, RepairRejected, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict, Inherited, Restored,
+		UnknownTaskType, MessageExpired, RepairRejected, Inherited, Restored, ProjectionFailed, StateTooLarge, UnknownItem, ReceiptConflict,
 	}
 }
 

@@ -73,7 +73,9 @@ func (c *Claim) PermitsNewKey(asserted bool) bool {
 }
 
 // FailedAsMoved reports whether the task has failed because its call would have been repeated at another place. c may be nil.
-func (c *Claim) FailedAsMoved() bool { return c != nil && c.Status == StatusFailed && c.Failure.Moved }
+func (c *Claim) FailedAsMoved() bool {
+	return c != nil && c.Status == StatusFailed && c.Failure != nil && c.Failure.Moved
+}
 
 // shortCall is the longest call timeout for which the default replay delay is long enough; see ReplayDelay.
 const shortCall = 55 * time.Second

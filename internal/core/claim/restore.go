@@ -18,7 +18,7 @@ const WhyRestored = "Cosmos DB was restored to a time before the task ended, so 
 
 // Restored reports whether the task has failed as message.Restored. c may be nil.
 func (c *Claim) Restored() bool {
-	return c != nil && c.Status == StatusFailed && c.Failure.Reason == message.Restored
+	return c != nil && c.Status == StatusFailed && c.Failure != nil && c.Failure.Reason == message.Restored
 }
 
 // Restore decides what becomes of a claim in a restored database. now is by the clock of Cosmos DB. It spares a workflow

@@ -56,8 +56,9 @@ type Worker struct {
 	Namespace string   `json:"namespace,omitzero"` // the host name of the Service Bus namespace; set for a worker on an existing queue
 	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics in the worker's -send-to flag
 
-	Schedules map[string]message.Schedule `json:"schedules,omitempty"` // by type: the schedule that the worker has
-	Exclusive []string                    `json:"exclusive,omitempty"` // the types that have an exclusive key
+	Schedules  map[string]message.Schedule `json:"schedules,omitempty"`  // by type: the schedule that the worker has
+	Exclusive  []string                    `json:"exclusive,omitempty"`  // the types that have an exclusive key
+	Succeeding map[string]string           `json:"succeeding,omitempty"` // by type that has a previous handler: the version of the current one
 }
 
 // WorkerProjection is one of a worker's projections.

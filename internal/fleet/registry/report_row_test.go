@@ -16,7 +16,7 @@ func TestRow_HasEveryFieldOfSetupAndBuild(t *testing.T) {
 	for _, part := range reflect.ValueOf(&registered).Elem().Fields() {
 		for f, v := range part.Fields() {
 			texts := map[reflect.Kind][]string{
-				reflect.String: {`"` + f.Name + `"`}, reflect.Bool: {"true"}, reflect.Int: {"4"}, reflect.Map: {`{"t":3}`, `{"t":{"cron":"c"}}`}, reflect.Slice: {`["t"]`, `[{"container":"c"}]`},
+				reflect.String: {`"` + f.Name + `"`}, reflect.Bool: {"true"}, reflect.Int: {"4"}, reflect.Map: {`{"t":3}`, `{"t":"v"}`, `{"t":{"cron":"c"}}`}, reflect.Slice: {`["t"]`, `[{"container":"c"}]`},
 			}
 			for _, text := range texts[v.Kind()] {
 				if json.Unmarshal([]byte(text), v.Addr().Interface()) == nil {

@@ -32,7 +32,7 @@ worker with the old values runs.
 With --restored, each schedule continues from now, and each open task fails as Restored,
 unless its Sleep has not ended. Run it for every consumer, before any worker starts. A
 repeat with the same --reason only lists what is in doubt.`,
-		Example: `  taskctl accept --queue orders --key '.body.orderId // .body.id' --same-keys --reason 'renamed field'
+		Example: `  taskctl accept --queue orders --key .body.orderId --same-keys --reason 'renamed field'
   taskctl accept --queue orders --same-namespace --reason 'moved to Premium'`,
 		Args: cobra.MatchAll(cobra.NoArgs, checkAction),
 	}

@@ -63,7 +63,7 @@ func withStopping(t *testing.T, test func(*testing.T, stopping)) {
 // start starts a worker, and returns once that worker has started a call for each order.
 func (s stopping) start(id, queue string, orders ...string) (stop func()) {
 	_, stop = services.StartWorker(s.Fixture, id, func(c *workersvc.Config, _ *process.Deps) {
-		c.Queue, c.Format, c.Key, c.Type = queue, "json", ".body.id", "ship"
+		c.Queue, c.Consumer, c.Format, c.Key, c.Type = queue, queue, "json", ".body.id", "ship"
 		c.Handlers = []*handler.Handler{slowShip{}.handler()}
 	})
 	sender, err := s.ServiceBusSDK("shop").NewSender(queue, nil)

@@ -136,7 +136,7 @@ func (r AcceptRequest) reading(id *registry.Identity) (handlers []string, next r
 	}
 	old := id.Handlers[handlers[0]].Newest()
 	next = registry.Setup{Format: *cmp.Or(r.Format, &old.Format), Key: *cmp.Or(r.Key, &old.Key), TypeFrom: *cmp.Or(r.TypeFrom, &old.TypeFrom)}.Reading()
-	options := decoder.Options{Format: next.Format, Key: next.Key, TypeFrom: next.TypeFrom}
+	options := decoder.Options{Format: next.Format, Key: next.Key, TypeFrom: next.TypeFrom, Type: handlers[0]} // -type is no part of the identity
 	if next.Key == registry.KeyFunc {
 		options.Key = ".messageId" // a stand-in for the Go function
 	}
