@@ -3,18 +3,13 @@ package devtool
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"regexp"
 	"slices"
 	"testing"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
-	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/azure/cosmos"
+	"oneeffect/test/fixture"
 )
 
 // The emulator runs inside "oneeffect dev", so dev must not exit while its data waits for taskctl upgrade.
@@ -29,19 +24,7 @@ func TestDev_WaitsForTheUpgradeOfItsData(t *testing.T) {
 	data := "-data=" + folder
 	_, stop := startDev(t, data)
 	stop() // first, because a service that has not read the format yet would exit
-	account, err := emulator.Open(control.New(), emulator.Options{}, folder)
-	must(err)
-	key, err := azcosmos.NewKeyCredential(emulator.EmulatorKey)
-	must(err)
-	transport := account.Transport()
-	defer transport.Close()
-	client, err := azcosmos.NewClientWithKey("http://localhost:8081", key, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: transport}})
-	must(err)
-	defer client.Close()
-	claims, err := client.NewContainer(cosmos.DefaultDatabase, "claims")
-	must(err)
-	_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":6,"ttl":-1}`), nil)
-	must(errors.Join(err, account.Close()))
+	must(fixture.PutStoredItem(t.Context(), folder, "~format", `{"id":"~format","formatVersion":6,"ttl":-1}`))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
