@@ -201,6 +201,9 @@ func (o *observation) whyFailed(c claim.Claim) string {
 	if strings.Contains(c.Failure.Description, message.NotPassedOn) {
 		return "a middleware does not call next. The worker deduplicates tasks: call next, or return RetryAfter."
 	}
+	if c.FailedAsMoved() {
+		return "the key changes between attempts, or the host or path does, so the worker stopped the repeat. Send Task.IdempotencyKey, and build the URL from the payload, earlier results and Task.ID."
+	}
 	calls := slices.DeleteFunc(slices.Clone(o.endings), func(e ending) bool { return e.input.Task != c.ID })
 	if cause := o.whyOtherPath(); cause != "" || len(calls) == 0 {
 		return cause
