@@ -1,6 +1,7 @@
 package library_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func (u *topUps) start(configure func(*oneeffect.Config)) (stop func()) {
 		cfg.Queue, cfg.Topic, cfg.Subscription = "", "topic", "s"
 	}
 	configure(&cfg)
-	u.Deploying(u.source, "json", cfg.Key, cfg.TypeFrom)
+	u.Deploying(cmp.Or(cfg.Queue, "topic/subscriptions/s"), "json", cfg.Key, cfg.TypeFrom)
 	w := oneeffect.NewWorker(cfg)
 	if u.projects {
 		balances := oneeffect.Projection[topUp]{

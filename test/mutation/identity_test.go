@@ -33,6 +33,11 @@ var identityMutants = []mutant{
 		"../test/identity.TestInherited_OutlastsACopy",
 	},
 	{
+		"W23", "a message that was delivered before starts its task", "core/worker/inherited.go",
+		`if d.RedeliveredAt.IsZero() || a.resumes()`, `if true || a.resumes()`,
+		"../test/identity.TestInherited_NeedsAnAssertion",
+	},
+	{
 		"W24", "only a timer needs its claim", "core/worker/inherited.go",
 		`if c.HasWaited() || a.task.Source.HasExecution {`, `if true {`,
 		"../test/identity.TestRetry_NeverCreatesAClaimAfterAnEffect",

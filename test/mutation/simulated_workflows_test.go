@@ -5,7 +5,7 @@ const signalSkipsWaitingClaim = "a signal is not written into a waiting claim"
 var workflowHistoryMutants = []mutant{
 	{
 		invariants: only + "ONCE", description: "a step that is asked for again forgets its earlier calls", file: "core/worker/workflow.go",
-		original: `c.ContinueStep(plan, at.keyWindow, step.Timeout)`, replacement: `c.BeginStep(plan, at.keyWindow, step.Timeout, now)`,
+		original: `c.ContinueStep(plan, at.keyWindow, step.Timeout)`, replacement: `c.BeginStep(plan, at.keyWindow, step.Timeout, f.delivery.BrokerNow())`,
 	},
 	{
 		invariants: only + "REJECTED", description: "a rejection after an unknown outcome is returned to the function", file: "core/journal/decide.go",

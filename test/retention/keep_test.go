@@ -195,7 +195,7 @@ func TestKeep_LetsWhatProvesNothingExpire(t *testing.T) {
 func TestKeep_AppliesToARetiredQueue(t *testing.T) {
 	withShop(t, oneeffect.Config{Keep: 40 * day}, func(s *shop) {
 		s.send(orderOf(completes), orderOf(undone))
-		s.config.Queue, s.config.Keep = "others", 90*day
+		s.config.Queue, s.config.Consumer, s.config.Keep = "others", "others", 90*day
 		s.sweepAfter(39 * day)
 		s.expectItems(markers, 0)
 		s.stop()

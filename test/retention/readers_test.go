@@ -8,7 +8,9 @@ import (
 	"oneeffect"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/tasks/queues"
+	"oneeffect/test/fixture"
 )
 
 // A marker stops the message whose former id it has, and no message of another type (claim/C45, worker/W8).
@@ -18,6 +20,7 @@ func TestMarker_UnderAFormerID(t *testing.T) {
 		s.send(o)
 		effects := s.counted()
 		s.config.Type, s.config.TypeFrom = "order", "none"
+		s.Must(fixture.AllowFlags(s.Context(), s.OpenCosmos("operator"), "orders", registry.Reading{Format: "json", Key: s.config.Key, TypeFrom: "none"}))
 		s.sweepAfter(year)
 		s.expectItems(markers, 1)
 		s.send(o)

@@ -55,7 +55,7 @@ func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
 		}, deadletter.AlreadyDone, "old7"},
 		"it has completed under an earlier consumer": {func(w *world) {
 			run(w, letter("7"), "-consumer=old")
-			run(w, letter("1"))
+			run(w, letter("1"), "-consumer=orders")
 		}, deadletter.AlreadyDone, ""},
 		"it was rejected under an earlier key": {func(w *world) {
 			w.failCalls(http.StatusBadRequest, 1)
