@@ -215,8 +215,9 @@ func RetryIfNotApplied() Option {
 // know the key, so a retry could charge the customer again. With a new version, only the original handler retries a
 // task that may already have called. Keep it registered with [Previous] until those tasks have finished.
 //
-// Without a new version, the worker still stops a retry that sends its key to another host or path through
-// [Task.HTTPClient]. It cannot do so if a worker was killed during the step's first call, or if only the body changes.
+// Without a new version, the worker still stops a retry whose first request with a key goes to another host or path
+// through [Task.HTTPClient]. It compares neither the body nor a step's later requests. It has nothing to compare with if
+// a worker was killed during the step's first call, or if release 0.8.0 made the call.
 func WithVersion(version string) Option {
 	return func(o *options) { o.digest = message.PlanDigest(version) }
 }

@@ -93,6 +93,24 @@ func TestAccept_SameKeysLetsBothValuesRun(t *testing.T) {
 	})
 }
 
+// The printed command runs as it is, also for an empty value and for one that needs -type.
+func TestAccept_TakesEveryValueThatAWorkerPrints(t *testing.T) {
+	for name, next := range map[string]change{
+		"the default key": func(c *oneeffect.Config) { c.Format, c.Key = oneeffect.FormatCloudEvents, "" },
+		"no type":         func(c *oneeffect.Config) { c.Type, c.TypeFrom = "ship", "none" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.deploy()
+				s.follow(s.refused("--same-keys", next), "--same-keys")
+				s.deploy(next)()
+				s.pass(time.Minute)
+				s.refused("undo & .body.ID", key(shopKey))
+			})
+		})
+	}
+}
+
 // New ids are accepted only without open tasks and live workers, and -type-from is never removed (registry/I2).
 func TestAccept_NewIDsNeedAnIdleConsumer(t *testing.T) {
 	inShop(t, func(s *shop) {

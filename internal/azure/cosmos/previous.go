@@ -10,9 +10,9 @@ import (
 )
 
 // queryOtherVersion selects the running and failed claims of the task type @key whose handler's version is not
-// @version. Cosmos DB loads every running or failed claim.
+// @version, or that wait for another handler. Cosmos DB loads every running or failed claim.
 const queryOtherVersion = queryWritten + " AND (c.status = @status OR c.status = '" + string(claim.StatusFailed) + "') AND c.taskType = @key" +
-	" AND (NOT IS_DEFINED(c.handler) OR c.handler != @version)"
+	" AND (NOT IS_DEFINED(c.handler) OR c.handler != @version OR c.waiting.reason = '" + claim.WaitHandlerChanged + "')"
 
 // NeedingPrevious returns the ids of the tasks of a type that may need another handler than the current version.
 // consumer is empty for the orchestrator's tasks. complete is false if the search has reached its limit.

@@ -53,7 +53,8 @@ func (c *Claim) beforeFirstStep() bool {
 // without an effect does not, because any handler can run it again.
 func (c *Claim) NeedsPrevious(current string) bool {
 	open := c.Status == StatusInProgress || c.Status == StatusFailed && c.Effect() != journal.EffectNone && c.Effect() != journal.EffectCompensated
-	return open && c.HandlerVersion != current && !c.beforeFirstStep()
+	w := c.WaitingFor()
+	return open && c.HandlerVersion != current && !c.beforeFirstStep() || w != nil && w.Reason == WaitHandlerChanged
 }
 
 // chooseHandler makes the request one of the handler that continues c, which may be nil. A repair starts over, and so

@@ -47,3 +47,13 @@ func TestCandidates_PrefersTheTasksOwnHandler(t *testing.T) {
 		}
 	}
 }
+
+// A task whose call has moved has the current version, and still waits for a previous handler (worker/W30).
+func TestNeedsPrevious_CountsATaskThatWaitsForOne(t *testing.T) {
+	for reason, want := range map[string]bool{WaitRetrying: false, WaitHandlerChanged: true} {
+		c := &Claim{Status: StatusInProgress, Released: true, Fence: 1, Waiting: &Waiting{Reason: reason, Fence: 1}}
+		if c.HandlerVersion = "2"; c.NeedsPrevious("2") != want {
+			t.Errorf("a task that waits as %s needs a previous handler: %t", reason, !want)
+		}
+	}
+}

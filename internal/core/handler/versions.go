@@ -29,10 +29,11 @@ func Index(all []*Handler) (map[string]*Handler, error) {
 		switch c := current[h.Type]; {
 		case !h.IsPrevious:
 		case c == nil:
-			errs = append(errs, fmt.Errorf("task type %s has only a previous handler: add the current one, or remove Previous() or previous: true", h.Type))
+			errs = append(errs, fmt.Errorf("task type %s has only a previous handler: add the current one; "+
+				"if you have renamed the type, remove Previous() or previous: true, and also any schedule, or each time runs under both names", h.Type))
 		case slices.ContainsFunc(c.Versions(), func(other *Handler) bool { return other.Version == h.Version }):
 			errs = append(errs, fmt.Errorf("task type %s has two handlers with the same version: in Go, give the newer one another WithVersion; "+
-				"in YAML, change its request, such as by another variable in its url, or remove the previous one", h.Type))
+				"in YAML, leave the previous one and its variables as they were, and give the url of the current one a new variable", h.Type))
 		default:
 			h.Limits, h.Tenants, h.Exclusive, h.Labels, h.Deadline, h.Schedule = c.Limits, c.Tenants, c.Exclusive, c.Labels, c.Deadline, nil
 			c.Previous = append(c.Previous, h)

@@ -47,7 +47,7 @@ func (i Item) Hold(taskType, source string) (cause, remedy string) {
 		old = i.HeldBeside[0]
 	}
 	accept := "taskctl accept " + source + " --reason TEXT --schedule " + taskType
-	return cause, fmt.Sprintf("if it is the same job as %s, stop the workers that have that schedule, and run: %s --replaces %[1]s; if it is another job, run: %[2]s", old, accept)
+	return cause, fmt.Sprintf("if it is to take over from %s, stop the workers that have that schedule, and run: %s --replaces %[1]s; if it is another job, run: %[2]s; if it is no longer wanted, deploy without it", old, accept)
 }
 
 // unused reports whether the schedule has never named or skipped a time.

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-const whyMoved = "a call may have been applied, and the handler would repeat it at another host or path, or with another idempotency key: " +
-	claim.DeployPrevious + "; if the downstream was only renamed, replay the dead letter with --same-downstream"
+const whyMoved = "a call may have been applied, and its repeat would go to another host or path, or have another idempotency key: " + claim.DeployPrevious +
+	", and the old address; if the address still reaches the same system, wait for the dead letter, at most an hour, and replay it with --same-downstream"
 
 // awaitSamePlace makes the task wait for a worker that repeats its call in doubt at the same place (worker/W30). Only
 // a failed task can be replayed, so on every source the wait ends after claim.HandlerWait, or halfway to the end of the

@@ -81,7 +81,7 @@ func (f *flow) awaitOtherCode() journal.Decision {
 	if patch := f.unaskedPatch(); patch != "" {
 		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks: %s", f.mismatch, patch, claim.DeployPrevious)
 	} else if len(f.handler.Steps) == 0 { // a workflow with a declared list of steps cannot call Patched
-		description += ", or guard the change with Patched"
+		description += "; but if tasks have run the changed function under the same version, guard the change with Patched instead"
 	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)
 	if current.Workflow.Replayed || now.After(f.PausedDeadlines().DeadlineFor(claim.WaitHandlerChanged, &current, now)) || !f.task.Source.HasReconciler && now.Sub(since) >= claim.HandlerWait {

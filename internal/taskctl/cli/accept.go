@@ -45,7 +45,7 @@ repeat with the same --reason only lists what is in doubt.`,
 	flags.String("key", "", "the worker's new -key; '' for the format's default, or "+registry.KeyFunc+" for a Go function")
 	flags.String("type-from", "", "the worker's new -type-from")
 	flags.StringSliceVar(&r.Handlers, "type", nil, "handlers that get the new --format, --key and --type-from (default: all of the consumer)")
-	flags.BoolVar(&r.SameKeys, "same-keys", false, "state that every earlier message keeps its id under the new --format, --key and --type-from")
+	flags.BoolVar(&r.SameKeys, "same-keys", false, "state that every earlier message keeps its id and its payload under the new --format, --key and --type-from")
 	flags.BoolVar(&sameNamespace, "same-namespace", false, "state that the Service Bus namespace of taskctl gets the same producer's messages as the recorded one")
 	flags.BoolVar(&r.Moved, "moved", false, "state that the Cosmos DB account of taskctl is a complete copy of the recorded one")
 	flags.BoolVar(&r.Restored, "restored", false, "state that the Cosmos DB account of taskctl is a restore to an earlier time")

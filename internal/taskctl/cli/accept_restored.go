@@ -24,9 +24,10 @@ func restoredRows(r *queues.Restoration, dryRun bool) [][]string {
 // afterRestore returns what no record shows after a restore, so that a person must check it.
 func (t *target) afterRestore(r *queues.Restoration) []string {
 	next := []string{
-		"before you start the workers, take the keys of the tasks that began after the restore point from the downstream, or a resend runs them again: " +
+		"before you start the workers, find the tasks that began after the restore point in the downstream, and finish by hand those that lack a step; then mark them, or a resend runs them again: " +
 			commandLine("mark-done", nil, "--file FILE --message-type TYPE", t.flags(), "--reason TEXT"),
 		"repeat each cancel, signal, erase, mark and pause since the restore point; an exclusive task that has failed since then no longer blocks its key",
+		"start no worker on the old account again: it lacks what happens from now on, so a return to it is another restore, and needs this command there",
 	}
 	if len(r.MayHaveRun) > 0 {
 		next = append(next, "look in the downstream for each time that may have run: no worker starts it")

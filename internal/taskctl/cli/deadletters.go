@@ -195,6 +195,9 @@ func (l *letters) oneNamed(c *cobra.Command, args []string) error {
 func checkFilters(c *cobra.Command) error {
 	for _, name := range []string{"key", "type", "failure", "cause", "verdict", "status", "since", "until", "sequence"} {
 		flag := c.Flags().Lookup(name)
+		if name == "key" && c.Name() == "accept" { // the worker's flag, which is empty by default
+			continue
+		}
 		if flag != nil && flag.Changed && (flag.Value.String() == "" || flag.Value.String() == "[]") {
 			return command.Usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
 		}

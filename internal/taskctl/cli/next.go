@@ -134,7 +134,7 @@ func (t *target) nextForInherited(n int) []string {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("%d inherited: the queue's previous consumer may have applied them, so check the downstream; for each that is there: %s", n,
+		fmt.Sprintf("%d inherited: the queue's previous consumer may have applied them, so check every step in the downstream, and finish by hand those that have only some; for each that is complete: %s", n,
 			namedTask{sourceFlags: t.flags()}.command(advice.Step{Do: advice.MarkDone, Args: advice.Args{NeedsType: true}})),
 		"once you have checked every inherited dead letter of the source, to replay the others: " + commandLine("dead-letters replay", nil, t.flags(), "--all --assert-not-applied", reasonFlag),
 	}

@@ -157,7 +157,7 @@ const (
 	Undo           Action = "undo it in the downstream"
 	MarkDone       Action = "record its key as done elsewhere with taskctl mark-done, then discard any dead letter"
 	LookUp         Action = "replay it with taskctl dead-letters replay --if-not-found"
-	Deploy         Action = "deploy that handler, unless the workers have it by now; there is nothing else to do, because the task is tried again by itself, normally within 5 minutes"
+	Deploy         Action = "deploy that handler, unless the workers have it by now; the task is tried again by itself, normally within 5 minutes, and can be replayed only once it is a dead letter"
 	Reconfigure    Action = "replays must go to a queue that its workers read; for a subscription, restart them with -retry-queue QUEUE"
 	Resend         Action = "send the message again with the same type and payload"
 	ResendRepaired Action = "send the message again with the same type and the repaired payload"

@@ -31,6 +31,8 @@ type Identities interface {
 // ErrIdentity is wrapped by the error of a process that could repeat or lose an effect of the consumer's earlier workers.
 var ErrIdentity = errors.New("it differs from the consumer's earlier workers")
 
+const drainOld = "  After a move, keep a worker on the old source until that has no active or scheduled message, or the tasks that wait there never finish"
+
 // Deployment is a process that is about to receive or start the consumer's tasks.
 type Deployment struct {
 	registry.Setup
@@ -115,7 +117,7 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 	}
 	if id.OtherNamespace(d.Namespace) {
 		all = append(all, fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own.\n  If it gets the same producer's messages, connect taskctl to %[3]s and run: %s",
+			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own.\n  If it gets the same producer's messages, connect taskctl to %[3]s and run: %s\n"+drainOld,
 			id.Consumer, strings.Join(id.Namespaces, " and "), d.Namespace, o.acceptCommand(fleet, "--same-namespace")))
 	}
 	if handlers := id.Differing(d.Types, d.Reading()); len(handlers) > 0 {
@@ -127,8 +129,14 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 // otherReading describes the difference of handlers that may not run with the flags "own".
 func (o *Source) otherReading(id *registry.Identity, fleet registry.Fleet, handlers []string, own registry.Reading) string {
 	recorded := id.Handlers[handlers[0]]
-	want := recorded.Newest().Against(own)
-	text := fmt.Sprintf("handler %q runs with %s, not %s, so a resend of an earlier message could get another id, and repeat its effect.\n", handlers[0], want, own.Against(recorded.Newest()))
+	running := recorded.Newest()
+	for _, r := range slices.Backward(fleet.OfConsumer(id.Consumer).Registrations) { // a rollback may have returned to an older value
+		if slices.Contains(r.Types, handlers[0]) && slices.Contains(recorded.Allowed, r.Reading()) {
+			running = r.Reading()
+		}
+	}
+	want := running.Against(own)
+	text := fmt.Sprintf("handler %q runs with %s, not %s, so a resend of an earlier message could get another id, and repeat its effect.\n", handlers[0], want, own.Against(running))
 	switch {
 	case slices.Contains(recorded.Replaced, own):
 		return text + "  These values were replaced, and tasks may have run under the new ones. Roll forward: deploy with " + want
@@ -139,8 +147,12 @@ func (o *Source) otherReading(id *registry.Identity, fleet registry.Fleet, handl
 	if len(handlers) < len(id.Handlers) {
 		flags += " --type " + registry.Quote(strings.Join(handlers, ","))
 	}
-	return fmt.Sprintf("%s  To undo the change, deploy with %s\n  If every earlier message keeps its id, run: %s\n  Otherwise let the open tasks end, stop the workers, run this, and deploy: %s",
-		text, want, o.acceptCommand(fleet, flags, "--same-keys"), o.acceptCommand(fleet, flags))
+	kept := "its id"
+	if own.Format != running.Format {
+		kept += " and its payload, which a format that unwraps an envelope changes"
+	}
+	return fmt.Sprintf("%s  To undo the change, deploy with %s\n  If every earlier message keeps %s, run: %s\n  Otherwise let the open tasks end, stop the workers, run this, and deploy: %s",
+		text, want, kept, o.acceptCommand(fleet, flags, "--same-keys"), o.acceptCommand(fleet, flags))
 }
 
 // removesTypeFrom reports whether a worker with r would lack a -type-from that all of the handler's values have. It would
@@ -210,7 +222,7 @@ func (o *Source) checkNew(ctx context.Context, d Deployment, fleet registry.Flee
 		return err
 	}
 	return differs([]string{fmt.Sprintf("consumer %q is new, and has a handler of another consumer, so a resend of that one's messages would repeat their effects.\n%s\n"+
-		"  If its messages are separate work, set -consumer %s (Config.Consumer in Go)", d.Consumer, strings.Join(lines, "\n"), registry.Quote(d.Consumer))})
+		"  If its messages are separate work, set -consumer %s (Config.Consumer in Go)\n"+drainOld, d.Consumer, strings.Join(lines, "\n"), registry.Quote(d.Consumer))})
 }
 
 // IdentityState is what a worker with the caller's connections would find.
