@@ -1,14 +1,13 @@
 package sql_test
 
 import (
-	"log/slog"
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"oneeffect"
 	"oneeffect/oneeffecttest"
-	"oneeffect/sqltx"
 )
 
 func TestReceipts_AreDeletedAfter28Days(t *testing.T) {
@@ -33,19 +32,20 @@ func TestReceipts_AreDeletedAfter28Days(t *testing.T) {
 	})
 }
 
-func TestReceipts_WorkerWarnsOfAShortKeep(t *testing.T) {
-	for keep, warns := range map[time.Duration]bool{0: false, 28 * 24 * time.Hour: false, 25 * 24 * time.Hour: true} {
-		var log strings.Builder // the handler serialises its writes
-		var b *bank
-		oneeffecttest.Run(t, oneeffecttest.Options{
-			Config:   oneeffect.Config{Keep: keep, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))},
-			Setup:    func(t *testing.T) { b = sqlite.openBank(t) },
-			Register: func(w *oneeffect.Worker) { sqltx.Handle(sqltx.New(w, b.pool, sqltx.SQLite), "deposit", b.deposit) },
-		}, func(t *testing.T, sys *oneeffecttest.System) {
-			wantValue(t, sys.Wait(sys.Submit("deposit", 10)), "10")
-		})
-		if got := strings.Contains(log.String(), "Config.Keep"); got != warns {
-			t.Errorf("with -keep %v, the worker warns: %v, want %v:\n%s", keep, got, warns, log.String())
+// A key that is used again after -forget must not find the receipts of its earlier task.
+func TestReceipts_WorkerRejectsAShorterForget(t *testing.T) {
+	inDepot(t, func(p *depot) {
+		forgetting := func(d time.Duration) *replica {
+			return p.replica("worker", func(c *oneeffect.Config) { c.Keep, c.Forget = 25*aDay, d })
 		}
-	}
+		ctx, cancel := context.WithTimeout(p.Context(), time.Second)
+		defer cancel()
+		if err := forgetting(27 * aDay).Run(ctx); err == nil || !strings.Contains(err.Error(), "Config.Forget") {
+			p.t.Errorf("with -forget of 27 days, Run returns %v", err)
+		}
+		p.run(forgetting(28 * aDay))
+		p.start("ship", "1", "first")
+		p.pass(time.Second)
+		p.want("first", 0)
+	})
 }
