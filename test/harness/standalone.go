@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/azure/cosmos"
 )
 
 // The numbers of messages, orders and kills with which standalone mode is tested, for each message format.
@@ -160,7 +162,10 @@ func (c *formatCheck) run(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	db.Close()
+	defer db.Close()
+	if err := c.join(ctx, db); err != nil {
+		return "", err
+	}
 	if err := runIn(ctx, c.module, c.environment(), "node", "produce.mjs", c.format, strconv.Itoa(checkMessages)); err != nil {
 		return "", err
 	}
@@ -178,6 +183,25 @@ func (c *formatCheck) run(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("want %d effects and %d kills that each repeat a call: %s", checkOrders, checkKills, line)
 	}
 	return line, nil
+}
+
+// join runs a worker until it has recorded the consumer. A kill during an older backlog would leave messages that a
+// previous consumer may have received, and those are dead letters (worker/W23).
+func (c *formatCheck) join(ctx context.Context, db *cosmos.Database) error {
+	group, ctx := errgroup.WithContext(ctx)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	group.Go(func() error { return c.runWorker(ctx, "worker-0", "http://127.0.0.1") }) // the queue is empty, so it makes no call
+	group.Go(func() error {
+		defer stop()
+		for {
+			if id, err := db.Finder().Identity(ctx, "orders"); err != nil || id.Account != "" {
+				return err
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+	return group.Wait()
 }
 
 // consume keeps two workers running until the queue is empty.
