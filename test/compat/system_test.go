@@ -7,13 +7,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,10 +68,11 @@ type system struct {
 	mu sync.Mutex
 	// faults holds the downstream's response to a call: an HTTP status, or a constant such as noResponse or pending.
 	// Its keys have the form "path/name": the URL path, and the name or order id in the payload.
-	faults  map[string]int
-	calls   map[string][]string // key and body of each call, by "path/name"
-	effects map[string]int      // the number of effects, by "path/name"
-	applied map[string]bool     // the idempotency keys that have been applied
+	faults    map[string]int
+	calls     map[string][]string // key and body of each call, by "path/name"
+	effects   map[string]int      // the number of effects, by "path/name"
+	applied   map[string]bool     // the idempotency keys that have been applied
+	addresses []string            // the flags with which every emulator of the system listens
 }
 
 func newSystem(t *testing.T) *system {
@@ -101,8 +105,28 @@ func (s *system) stopAll() {
 	}
 }
 
+// startEmulator starts an emulator on the system's data and addresses. A worker would take another address for another
+// namespace or account.
 func (s *system) startEmulator(v version, args ...string) {
-	s.emulator = s.launch(nil, v.bin("emulator"), append(args, "-data="+s.data, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")...)
+	if s.addresses == nil {
+		s.addresses = []string{"-amqp=" + unusedAddress(s.t), "-cosmos=" + unusedAddress(s.t)}
+	}
+	s.emulator = s.launch(nil, v.bin("emulator"), slices.Concat(args, s.addresses, []string{"-data=" + s.data, "-downstream=127.0.0.1:0", "-control=127.0.0.1:0"})...)
+}
+
+var portsTaken atomic.Int32
+
+// unusedAddress returns a port below the ephemeral ones, so that no connection takes it while its emulator restarts.
+func unusedAddress(t *testing.T) string {
+	for range 100 {
+		address := fmt.Sprint("127.0.0.1:", 10000+os.Getpid()%100*200+int(portsTaken.Add(1)))
+		if l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", address); err == nil {
+			must(t, l.Close())
+			return address
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
 }
 
 func (s *system) connectionString() string {
