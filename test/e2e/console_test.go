@@ -260,7 +260,7 @@ func TestConsole_SourcesRefreshByThemselves(t *testing.T) {
 func TestConsole_CutsNoShortText(t *testing.T) {
 	t.Parallel()
 	p, address := startOrders(t, &carrier{})
-	p.start("worker", "-queue", longQueue, "-format", "json", "-key", ".body.orderId", "-type", "order.ship", "-type-from", "none")
+	p.start("worker", "-queue", longQueue, "-consumer", longQueue, "-format", "json", "-key", ".body.orderId", "-type", "order.ship", "-type-from", "none")
 	p.run("oneeffect", "send", "orders", `{"orderId":1,"postcode":"0000","name":"Ada","street":"Main Street 1","city":"Delft","cents":500}`)
 	b := open(t, address)
 	home := evaluate[string](b, "location.href")

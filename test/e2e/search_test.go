@@ -18,7 +18,7 @@ func TestConsole_FindsTheFailedOrderOfAnAccount(t *testing.T) {
 	server := httptest.NewServer(c)
 	t.Cleanup(server.Close)
 	p.write("labelled.yaml", fmt.Sprintf("- {type: order.ship, labels: {account: .payload.account, note: .payload.note}, request: {url: %q}, idempotency: {honoured: false}}", server.URL))
-	p.start("worker", "-queue", longQueue, "-handlers", "labelled.yaml", "-format", "json", "-key", ".body.orderId", "-type", "order.ship", "-type-from", "none")
+	p.start("worker", "-queue", longQueue, "-consumer", longQueue, "-handlers", "labelled.yaml", "-format", "json", "-key", ".body.orderId", "-type", "order.ship", "-type-from", "none")
 	from := time.Now().UTC().Format(time.DateOnly)
 	p.run("oneeffect", "send", longQueue, `{"orderId":7001,"account":42,"note":"gift"}`, `{"orderId":7002,"account":43,"postcode":"0000","note":"gift"}`,
 		fmt.Sprintf(`{"orderId":7003,"account":42,"postcode":"0000","note":%q}`, hostileNote))
