@@ -31,7 +31,7 @@ func (o *office) subscribing(version, step string, opts ...oneeffect.Option) fun
 			run(step)
 			wf.Sleep("month", 20*time.Second)
 			if run("close"); len(wf.Payload) == 1 {
-				wf.Continue(wf.Payload + "2")
+				return "", wf.Continue(wf.Payload + "2")
 			}
 			return "", nil
 		}, append(opts, oneeffect.WithVersion(version))...)
