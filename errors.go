@@ -151,6 +151,8 @@ func failure(err error) handler.Outcome {
 	}
 	if known, ok := errors.AsType[*handler.NotAppliedError](err); ok {
 		o = known.Amend(o)
+	} else if doubt, ok := errors.AsType[*handler.UnknownError](err); ok {
+		o = doubt.Outcome()
 	}
 	o.Description, o.Err = err.Error(), err
 	return o

@@ -118,7 +118,7 @@ func callMethod[P, R any](d *downstream, fn func(context.Context, Task[P]) (R, e
 		if err != nil {
 			return handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent, Report: invalidPayload[P](err)}
 		}
-		result, err := fn(ctx, t)
+		result, err := fn(handler.WithOwner(ctx, c.Owner), t)
 		d.noteUnreachable(requests)
 		if err != nil {
 			o := failure(err)

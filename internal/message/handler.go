@@ -1,6 +1,7 @@
 package message
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -79,6 +80,17 @@ type Call struct {
 
 	// Progress, if set, receives the values that a Go handler reports.
 	Progress Progress
+
+	// Owner, if set, is the task's claim.
+	Owner Owner
+}
+
+// Owner lets a step tell its own record in a downstream from that of an earlier task with the same idempotency key.
+type Owner interface {
+	// Secret returns a random text that only the task's claim stores, until it is erased.
+	Secret(context.Context) (string, error)
+	// Attempted reports whether an earlier attempt may have called the pending step with this FirstCallAt, in Unix seconds.
+	Attempted(firstCall int64) bool
 }
 
 // Progress receives a task's progress, as a value for encoding/json. Any goroutine may use it.

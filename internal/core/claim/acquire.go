@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -257,6 +258,7 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
 	next.beginAttempt(&a.req)
 	next.noteFirstMessage(a.req.Origin)
+	next.Secret = cmp.Or(old.Secret, a.req.Secret)
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
 		next.Attempts[n-1].Lease = old.LeaseSeconds
 	}

@@ -80,6 +80,9 @@ type Claim struct {
 	ConflictFence int64 `json:"conflictFence,omitzero"`
 	// Places has where a Go handler's call in doubt went. It may be outdated, so read it through PlacesInDoubt.
 	Places *Places `json:"places,omitzero"`
+	// Secret seals the results that the task's SQL steps store in the user's database (C60). It is random, never changes,
+	// and is not printed. Release 0.8.0 preserves it, and its erase removes it too.
+	Secret string `json:"secret,omitzero"`
 	// Result is the task's result, once it is COMPLETED.
 	Result *Result `json:"result,omitzero"`
 

@@ -157,4 +157,6 @@
 //	C55  A claim stores the version of the handler that has last advanced it, and gets that handler while it is
 //	     registered and fits. A new task, round or repaired payload gets the current handler. A claim without a
 //	     version gets a previous handler if one fits.
+//	C60  A handler gets a claim's secret only after a confirmed write has stored it. The secret never changes, and an erase
+//	     or a marker removes it. A worker with package sqltx stores it in the write that acquires the claim.
 package claim

@@ -54,8 +54,9 @@ func (d Document) Claim() Claim {
 	return Claim(d.plainClaim)
 }
 
-// MarshalJSONTo writes the claim as a Document.
+// MarshalJSONTo writes the claim as a Document, for display. It omits the secret, because a copy would outlast an erase.
 func (c Claim) MarshalJSONTo(out *jsontext.Encoder) error {
+	c.Secret = ""
 	return json.MarshalEncode(out, c.document())
 }
 

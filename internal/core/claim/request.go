@@ -27,6 +27,8 @@ type Request struct {
 	Shared        bool          // other tasks may run in this process during the attempt; see WaitAlone
 	DuplicateWait time.Duration // how long to wait for another delivery of the task in this process
 
+	Secret string // if set, becomes the Secret of a claim that has none
+
 	Waited time.Duration // how long this delivery has waited for a busy claim; only for display
 	Trace  string        // W3C traceparent of the delivery, if it is sampled
 }

@@ -99,6 +99,9 @@ const (
 	// Unproven, with Unknown, marks a 2xx that does not show the effect: an HTML page, or an operation that was only
 	// accepted. It may be how the API responds to every call, so an at-least-once call is not repeated (worker/W18).
 	Unproven
+	// Obstructed, with Unknown and Final, means that the downstream has a record under the idempotency key which neither
+	// proves nor rules out this task's effect, and which every call with that key would find (worker/W35).
+	Obstructed
 )
 
 // Report describes a request for operators and for the circuit breaker.

@@ -178,7 +178,7 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 	case o.Kind == handler.Applied:
 	case j.Pending.Accepted != nil:
 		return interpretPoll(o)
-	case o.Kind == handler.Accepted:
+	case o.Kind == handler.Accepted, o.Cause == handler.Obstructed:
 	case step.ReadOnly:
 		o.Kind = handler.NotApplied
 		if observed.Excused {
@@ -244,7 +244,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 // finalReason is failureReason for an outcome that must not be retried.
 func (j *Journal) finalReason(step handler.Step, o Observation, polling bool) string {
 	switch {
-	case o.Kind == handler.Unknown && (polling || !step.Idempotent || j.Pending.IfNotFound || o.Cause == handler.Unproven):
+	case o.Kind == handler.Unknown && (polling || !step.Idempotent || j.Pending.IfNotFound || o.Cause == handler.Unproven || o.Cause == handler.Obstructed):
 		return message.OutcomeUnknown
 	case o.Cause == handler.NotSent:
 		return message.InvalidPayload
@@ -255,7 +255,7 @@ func (j *Journal) finalReason(step handler.Step, o Observation, polling bool) st
 // failure describes the end of the run. It also returns a Rejection if the step was rejected, and is certain to have
 // had no effect.
 func (j *Journal) failure(step handler.Step, o Observation, reason string) (Failure, *handler.Rejection) {
-	effect, stored := j.effectAfter(o.Kind), o.Cause == handler.Stored && step.Idempotent && !step.AtLeastOnce
+	effect, stored := j.effectAfter(o.Kind), (o.Cause == handler.Stored || o.Cause == handler.Obstructed) && step.Idempotent && !step.AtLeastOnce
 	f := Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: stored, Lacks: o.Lacks}
 	if o.rejected && reason == message.DownstreamRejected && effect != EffectUnknown {
 		return f, &handler.Rejection{

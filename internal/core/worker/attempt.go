@@ -137,6 +137,9 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		req.Handler, req.Previous = a.declared(a.handler), a.declaredPrevious(a.handler)
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
+	if a.StoresSecrets {
+		req.Secret = claim.NewSecret()
+	}
 	if a.flow != nil {
 		a.flow.declareFirstStep(&req.Handler)
 	}

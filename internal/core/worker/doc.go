@@ -91,4 +91,6 @@
 //	W30 A call with a key and an unknown outcome is repeated only at the same place, unless a replay states that the
 //	    downstream is the same. In YAML, the place is the URL's host, port and path. In Go, the retry's first request
 //	    with a key must have the method, host, path and key of a request that a write has recorded for that call.
+//	W35 A call that reports an obstructed key fails its task as OutcomeUnknown, and no compensation runs. Only a resolve,
+//	    or a replay with an assertion and a new key, continues the task.
 package worker

@@ -39,7 +39,7 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
 	input, reporter := a.input(step), a.progress.BeginCall(a.lease)
 	defer reporter.End()
-	input.Progress = reporter
+	input.Progress, input.Owner = reporter, a.lease
 	if kind == claim.KindCall {
 		input.Places = new(a.lease.Claim()).PlacesInDoubt()
 	}

@@ -9,6 +9,17 @@ import (
 	"oneeffect/internal/message"
 )
 
+// The call is not repeated, and the failure asks for an assertion and a new key (worker/W35).
+func TestObstructedKey_NeedsAnOperator(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.steps("book")
+		b.script((&handler.UnknownError{Obstructed: true}).Outcome())
+		if c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 1); !c.StoredError() {
+			t.Errorf("the failure %+v permits no new key", c.Failure)
+		}
+	})
+}
+
 // Only a call that reports NeverApplied clears the unknown outcome of an earlier call, and a retry keeps that
 // (worker/W16).
 func TestRuleOut_ClearsEarlierDoubt(t *testing.T) {

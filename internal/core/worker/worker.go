@@ -47,6 +47,9 @@ type Worker struct {
 	// an error. If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
+	// StoresSecrets saves a step of package sqltx the write that would store its claim's secret (claim/C60).
+	StoresSecrets bool
+
 	// ReceivingSince is when the consumer's workers began to receive from the source, or zero. See W23.
 	ReceivingSince time.Time
 
