@@ -3,6 +3,7 @@ package docs_test
 import (
 	"fmt"
 	"go/ast"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -53,6 +54,12 @@ func readTree(t *testing.T) tree {
 	t.Helper()
 	all := tree{carriers: map[string][]carrier{}}
 	eachGoFile(t, all.read)
+	sqlTests, _ := fs.Glob(os.DirFS(root), "test/sql/*_test.go") // a module of their own, because they need drivers
+	for _, name := range sqlTests {
+		if err := all.read(name); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return all
 }
 
@@ -88,6 +95,9 @@ func (all *tree) read(name string) error {
 func (all tree) of(p promise) []carrier {
 	if p.pkg == "internal/azure/outgoing" { // the tests of package outbox cover this package
 		return all.carriers["outbox "+p.number]
+	}
+	if p.pkg == "sqltx" {
+		return all.carriers["test/sql "+p.number]
 	}
 	if p.pkg == "internal/orchestrator/catalog" { // its tests send requests to the API
 		return all.carriers["internal/ui/api "+p.number]

@@ -2,7 +2,6 @@ package oneeffecttest
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -33,10 +32,10 @@ func (b *sqlOutboxes) watch(c *workersvc.Config) {
 	b.stopVictim.Store(&crash)
 	c.SQLOutboxes = nil
 	for _, o := range own {
-		c.SQLOutboxes = append(c.SQLOutboxes, workersvc.SQLOutbox{Run: func(ctx context.Context, log *slog.Logger, keep time.Duration, report func(time.Duration)) {
+		c.SQLOutboxes = append(c.SQLOutboxes, workersvc.SQLOutbox{Run: func(ctx context.Context, w workersvc.SQLWorker) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer context.AfterFunc(alive, cancel)()
-			o.Run(ctx, log, keep, report)
+			o.Run(ctx, w)
 		}})
 	}
 }

@@ -3,7 +3,6 @@ package oneeffecttest
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,7 +17,7 @@ const slowCount = 40 * time.Millisecond
 // slowTable is an outbox whose rows signal the booking "a". A count of its rows arrives late, so it can be out of date.
 func slowTable(t *testing.T, w *oneeffect.Worker, rows *atomic.Int64) workersvc.SQLOutbox {
 	return workersvc.SQLOutbox{
-		Run: func(ctx context.Context, _ *slog.Logger, _ time.Duration, _ func(time.Duration)) {
+		Run: func(ctx context.Context, _ workersvc.SQLWorker) {
 			for message.Pause(ctx, 5*time.Second) == nil {
 				if rows.Load() == 0 {
 					continue

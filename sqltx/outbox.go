@@ -1,12 +1,13 @@
 package sqltx
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/propagation"
@@ -47,8 +48,8 @@ type row struct {
 	id, kind, name, key, messageType, idempotencyKey, payload string
 
 	traceparent, tracestate string
-	giveUpAt                int64
-	attempts                int // fences the writes of a worker whose lease has expired
+	giveUpAt                sql.NullInt64 // invalid if the column is not a number, as SQLite allows
+	attempts                int           // fences the writes of a worker whose lease has expired
 	lastError               string
 }
 
@@ -57,11 +58,15 @@ type outbox struct {
 	*DB
 	setup   registry.Setup
 	invalid error // why the Worker can have no rows
+
+	// A row that this process has stored is usually committed a moment later, so it wakes the relay.
+	stored   chan struct{}
+	expected atomic.Int64 // how many such rows the relay has not seen yet
 }
 
 // newOutbox makes the Worker of db send the rows, and delete old receipts.
 func newOutbox(db *DB) *outbox {
-	o := &outbox{DB: db}
+	o := &outbox{DB: db, stored: make(chan struct{}, 1)}
 	o.setup, o.invalid = workersvc.AddOutbox(db.worker, workersvc.SQLOutbox{Run: o.run, Receipts: receiptLifetime, Backlog: o.backlog})
 	return o
 }
@@ -74,53 +79,74 @@ func escape(s string) string {
 
 func unescape(s string) (string, error) { return strconv.Unquote(`"` + s + `"`) }
 
-var (
-	// SQLite rejects the noAttempts of PostgreSQL, so that the first insert reveals a wrong dialect.
-	noAttempts = map[Dialect]string{PostgreSQL: "default", SQLite: "0"}
-	skipLocked = map[Dialect]string{PostgreSQL: " for update skip locked"}
-)
+// SQLite rejects the noAttempts of PostgreSQL, so that the first insert reveals a wrong dialect.
+var noAttempts = map[Dialect]string{PostgreSQL: "default", SQLite: "0"}
 
+// insert stores r in tx. Its error omits the key, because a step's error is logged.
 func (o *outbox) insert(ctx context.Context, tx *sql.Tx, r row) error {
 	trace := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, trace)
-	_, err := tx.ExecContext(ctx, o.bind(`insert into oneeffect_outbox
-		(id, consumer, kind, name, task_key, message_type, idempotency_key, payload, traceparent, tracestate, created_at, attempts)
-		values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, `+noAttempts[o.dialect]+`)`),
-		r.id, o.setup.Consumer, r.kind, r.name, escape(r.key), escape(r.messageType), escape(r.idempotencyKey), r.payload,
-		trace["traceparent"], trace["tracestate"], time.Now().Unix())
-	switch pool := o.pool.Stats(); {
-	case err == nil:
-		return nil
-	case pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections: // explain would wait for tx
-		err = fmt.Errorf("%w (if the table is missing, call DB.CreateTables; after a syntax error, check the dialect of sqltx.New)", err)
-	default:
-		err = o.explain(ctx, outboxTable, err)
+	schema, err := o.schemaFor(ctx, tx, outboxTable)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, outboxTable.in(schema, o.bind(`insert into oneeffect_outbox (id, consumer, kind, name, task_key,
+			message_type, idempotency_key, payload, traceparent, tracestate, created_at, attempts)
+			values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, `+noAttempts[o.dialect]+`)`)),
+			r.id, o.setup.Consumer, r.kind, r.name, escape(r.key), escape(r.messageType), escape(r.idempotencyKey), r.payload,
+			trace["traceparent"], trace["tracestate"], time.Now().Unix())
 	}
-	return fmt.Errorf("sqltx: store the %s for task %.100q: %w", r.kind, r.key, err)
+	if err != nil {
+		if o.exhausted() { // explain would wait for tx
+			err = cmp.Or(o.recognise(outboxTable, err), fmt.Errorf("%w (if the table is missing, call DB.CreateTables; after a syntax error, check the dialect of sqltx.New)", err))
+		} else {
+			err = o.explain(ctx, outboxTable, err)
+		}
+		return fmt.Errorf("sqltx: store the %s %q: %w", r.kind, r.name, err)
+	}
+	o.expected.Add(1)
+	select {
+	case o.stored <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// replanned is a condition that is always true, if $1 is text. It makes PostgreSQL plan a prepared statement each time:
+// a plan for a given $1 omits the subquery, and so looks cheaper than one for any $1. The table is usually empty, so a
+// cached plan would scan all of it, also once it has a backlog.
+var replanned = map[Dialect]string{PostgreSQL: " and (cast($1 as text) is not null or 0 < (select count(*) from generate_series(1, 200000)))"}
+
+// anyDue reports whether lease would find a row. An idle worker only reads, and so takes no lock in SQLite.
+func (o *outbox) anyDue(ctx context.Context) (due bool, _ error) {
+	readOnly := map[Dialect]string{PostgreSQL: selectReadOnly, SQLite: "false"}[o.dialect] // such a server may never get a new row
+	query := `select exists (select 1 from oneeffect_outbox where consumer = $1 and due_at <= $2), ` + readOnly
+	err := o.query(ctx, outboxTable, query, []any{o.setup.Consumer, time.Now().Unix()}, func(rows *sql.Rows) error {
+		var readOnly bool
+		if err := rows.Scan(&due, &readOnly); err != nil || !readOnly {
+			return err
+		}
+		return errReadOnly
+	})
+	return due, err
 }
 
 // lease hides up to limit due rows from all workers until the time until, and returns them. New rows come first.
 func (o *outbox) lease(ctx context.Context, limit int, until, giveUpAt time.Time) (leased []row, err error) {
-	var due bool // an idle worker only reads, and so takes no lock in SQLite
-	now := time.Now().Unix()
-	err = o.pool.QueryRowContext(ctx, o.bind(`select exists (select 1 from oneeffect_outbox where consumer = $1 and due_at <= $2)`), o.setup.Consumer, now).Scan(&due)
-	if err != nil || !due {
-		return nil, err
+	due := `select id from oneeffect_outbox where consumer = $1 and due_at <= $2` + replanned[o.dialect] + ` order by due_at, created_at limit $3`
+	isDue := `id in (` + due + `)`
+	if o.dialect == PostgreSQL { // whose join would compare every row with every id, if it expects an empty table
+		isDue = `id = any (array(` + due + ` for update skip locked))`
 	}
-	rows, err := o.pool.QueryContext(ctx, o.bind(`with due as materialized (
-			select id from oneeffect_outbox where consumer = $1 and due_at <= $2 order by due_at, created_at limit $3`+skipLocked[o.dialect]+`)
-		update oneeffect_outbox set due_at = $4, give_up_at = coalesce(give_up_at, $5), attempts = attempts + 1 where id in (select id from due)
-		returning id, kind, name, task_key, message_type, idempotency_key, payload, traceparent, tracestate, give_up_at, attempts, coalesce(error, '')`),
-		o.setup.Consumer, now, limit, until.Unix(), giveUpAt.Unix())
-	if err != nil {
-		return nil, err
-	}
-	for err == nil && rows.Next() {
-		var r row
-		err = rows.Scan(&r.id, &r.kind, &r.name, &r.key, &r.messageType, &r.idempotencyKey, &r.payload, &r.traceparent, &r.tracestate, &r.giveUpAt, &r.attempts, &r.lastError)
-		leased = append(leased, r)
-	}
-	if err := errors.Join(err, rows.Close(), rows.Err()); err != nil { // the lease may not have been committed
+	err = o.query(ctx, outboxTable, `update oneeffect_outbox set due_at = $4, give_up_at = coalesce(give_up_at, $5), attempts = cast(attempts + 1 as bigint) where `+isDue+`
+		returning id, kind, name, task_key, message_type, idempotency_key, payload, traceparent, tracestate, give_up_at, attempts, coalesce(error, '')`,
+		[]any{o.setup.Consumer, time.Now().Unix(), limit, until.Unix(), giveUpAt.Unix()}, func(rows *sql.Rows) error {
+			var r row
+			var giveUpAt any
+			err := rows.Scan(&r.id, &r.kind, &r.name, &r.key, &r.messageType, &r.idempotencyKey, &r.payload, &r.traceparent, &r.tracestate, &giveUpAt, &r.attempts, &r.lastError)
+			r.giveUpAt.Int64, r.giveUpAt.Valid = giveUpAt.(int64)
+			leased = append(leased, r)
+			return err
+		})
+	if err != nil { // the lease may not have been committed
 		return nil, err
 	}
 	return leased, nil
@@ -128,8 +154,8 @@ func (o *outbox) lease(ctx context.Context, limit int, until, giveUpAt time.Time
 
 // postpone stores a row's error and times, unless another worker has leased it since. A null due gives the row up.
 func (o *outbox) postpone(ctx context.Context, r row, due sql.NullInt64) error {
-	_, err := o.pool.ExecContext(ctx, o.bind(`update oneeffect_outbox set due_at = $1, give_up_at = $2, error = $3 where id = $4 and attempts = $5`),
-		due, r.giveUpAt, r.lastError, r.id, r.attempts)
+	_, err := o.exec(ctx, outboxTable, `update oneeffect_outbox set due_at = $2, give_up_at = coalesce($3, give_up_at), error = $4 where id = $1 and attempts = $5`+replanned[o.dialect],
+		r.id, due, r.giveUpAt, r.lastError, r.attempts)
 	return err
 }
 
@@ -141,14 +167,8 @@ func (o *outbox) delete(ctx context.Context, ids []any) error {
 	for i := range ids {
 		fmt.Fprintf(&list, ", $%d", i+1)
 	}
-	_, err := o.pool.ExecContext(ctx, o.bind(`delete from oneeffect_outbox where id in (`+list.String()[1:]+`)`), ids...)
+	_, err := o.exec(ctx, outboxTable, `delete from oneeffect_outbox where id in (`+list.String()[1:]+`)`+replanned[o.dialect], ids...)
 	return err
-}
-
-// oldest returns when the oldest row was created, if there is one. It includes the rows that were given up.
-func (o *outbox) oldest(ctx context.Context) (created sql.NullInt64, err error) {
-	err = o.pool.QueryRowContext(ctx, o.bind(`select min(created_at) from oneeffect_outbox where consumer = $1`), o.setup.Consumer).Scan(&created)
-	return created, err
 }
 
 func (o *outbox) backlog(ctx context.Context) (b workersvc.SQLBacklog, err error) {
@@ -156,8 +176,8 @@ func (o *outbox) backlog(ctx context.Context) (b workersvc.SQLBacklog, err error
 		return b, nil
 	}
 	var due int64
-	err = o.pool.QueryRowContext(ctx, o.bind(`select count(*), count(*) - count(error), coalesce(min(due_at), 0)
-		from oneeffect_outbox where consumer = $1 and due_at is not null`), o.setup.Consumer).Scan(&b.Rows, &b.Fresh, &due)
+	err = o.query(ctx, outboxTable, `select count(*), count(*) - count(error), coalesce(min(due_at), 0)
+		from oneeffect_outbox where consumer = $1 and not `+neverDue, []any{o.setup.Consumer}, func(rows *sql.Rows) error { return rows.Scan(&b.Rows, &b.Fresh, &due) })
 	b.Due = time.Unix(due, 0)
 	return b, err
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +17,19 @@ import (
 
 	"oneeffect"
 	"oneeffect/internal/core/backoff"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
 	"oneeffect/internal/tasks"
+	"oneeffect/internal/wiring/workersvc"
 )
 
 const (
-	pollInterval = 200 * time.Millisecond
-	maxSends     = 32 // concurrent sends, which also limits the rows in memory
+	pollInterval = 100 * time.Millisecond
+	// firstPoll follows a row that this process has stored. Until that row is seen, the wait doubles up to pollInterval.
+	firstPoll = 3 * time.Millisecond
+	// reconnectPause limits how often the relay connects to a read-only server.
+	reconnectPause = time.Second
+	maxSends       = 32 // concurrent sends, which also limits the rows in memory
 
 	// A row's lease covers its send, and the statement that records the result.
 	sendTimeout, statementTimeout = 20 * time.Second, 10 * time.Second
@@ -30,7 +38,6 @@ const (
 	lastSends = 2 * time.Second
 
 	retryRejectedFor = 24 * time.Hour
-	ageInterval      = 10 * time.Second
 	warningInterval  = time.Minute
 	receiptsInterval = time.Hour
 )
@@ -48,6 +55,7 @@ type relay struct {
 	keep     time.Duration // the retention of claims
 	results  chan result
 	sending  int
+	behind   bool // the last lease has taken as many rows as it could
 	warnedAt time.Time
 }
 
@@ -57,36 +65,25 @@ type result struct {
 }
 
 // run implements workersvc.SQLOutbox.Run.
-func (o *outbox) run(ctx context.Context, log *slog.Logger, keep time.Duration, report func(time.Duration)) {
+func (o *outbox) run(ctx context.Context, w workersvc.SQLWorker) {
+	if limit := o.pool.Stats().MaxOpenConnections; limit > 0 && limit <= w.Slots {
+		w.Log.WarnContext(ctx, "SQL pool has no more connections than the worker has slots, so steps and the relay may wait for each other",
+			"connections", limit, "slots", w.Slots, "remedy", poolRemedy)
+	}
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() {
 		for ; ctx.Err() == nil; _ = message.Pause(ctx, receiptsInterval) {
 			if err := o.deleteOldReceipts(ctx); err != nil && ctx.Err() == nil {
-				log.WarnContext(ctx, "old receipts were not deleted", "err", err)
+				w.Log.WarnContext(ctx, "old receipts were not deleted", "err", err)
 			}
 		}
 	})
 	if o.invalid == nil {
-		background.Go(func() { o.reportAge(ctx, report) })
-		r := &relay{outbox: o, log: log.With("table", outboxTable.name), keep: keep, results: make(chan result, maxSends)}
+		log := w.Log.With("table", outboxTable.name)
+		background.Go(func() { o.reportUnsent(ctx, log, w.Report) })
+		r := &relay{outbox: o, log: log, keep: w.Keep, results: make(chan result, maxSends)}
 		r.run(ctx)
-	}
-}
-
-// reportAge reports the age of the oldest row. While the table cannot be read, it assumes that a row is waiting.
-func (o *outbox) reportAge(ctx context.Context, report func(time.Duration)) {
-	for oldest := int64(0); ctx.Err() == nil; _ = message.Pause(ctx, ageInterval) {
-		limited, cancel := context.WithTimeout(ctx, statementTimeout)
-		created, err := o.oldest(limited)
-		cancel()
-		now := time.Now().Unix()
-		if err == nil {
-			oldest = created.Int64
-		} else {
-			oldest = cmp.Or(oldest, now)
-		}
-		report(time.Duration(max(now-cmp.Or(oldest, now), 0)) * time.Second)
 	}
 }
 
@@ -101,11 +98,26 @@ func (r *relay) run(stop context.Context) {
 	}()
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	for stop.Err() == nil {
-		r.warn(ctx, r.startSends(ctx))
+	for soon := pollInterval; stop.Err() == nil; {
+		err := r.startSends(ctx)
+		if r.warn(ctx, err); isReadOnly(err) {
+			r.leaveReadOnly(ctx)
+			_ = message.Pause(stop, reconnectPause)
+		}
+		var early <-chan time.Time
+		if soon < pollInterval && r.expected.Load() > 0 {
+			early = time.After(soon)
+		} else if len(r.stored) == 0 {
+			r.expected.Store(0) // those rows were rolled back or sent by another worker, or their transaction is slow
+		}
 		select {
 		case first := <-r.results:
 			r.warn(ctx, r.record(ctx, first))
+		case <-r.stored:
+			_ = message.Pause(stop, firstPoll)
+			soon = firstPoll
+		case <-early:
+			soon *= 2
 		case <-poll.C:
 		case <-stop.Done():
 		}
@@ -131,8 +143,14 @@ func (r *relay) startSends(ctx context.Context) error {
 	now := time.Now() // before the lease, so that a worker which stalls after it sends nothing late
 	limited, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
+	if r.dialect == SQLite || !r.behind && r.expected.Load() <= 0 { // on SQLite, a lease would wait for the transaction that stores a row
+		if due, err := r.anyDue(limited); err != nil || !due {
+			return err
+		}
+	}
 	// A try may succeed unnoticed. The claim that deduplicates its repeats must outlast them, even if clocks differ.
 	rows, err := r.lease(limited, maxSends-r.sending, now.Add(leaseDuration), now.Add(r.keep-r.keep/10))
+	r.expected.Add(-min(int64(len(rows)), r.expected.Load())) // only this goroutine lowers it
 	for _, row := range rows {
 		r.sending++
 		go func() {
@@ -141,6 +159,7 @@ func (r *relay) startSends(ctx context.Context) error {
 			r.results <- result{row, r.send(ctx, row)}
 		}()
 	}
+	r.behind = r.sending == maxSends
 	return err
 }
 
@@ -150,7 +169,9 @@ func (r *relay) send(ctx context.Context, row row) error {
 	messageType, typeErr := unescape(row.messageType)
 	idempotencyKey, err := unescape(row.idempotencyKey)
 	switch err = cmp.Or(keyErr, typeErr, err); {
-	case time.Now().Unix() >= row.giveUpAt:
+	case !row.giveUpAt.Valid:
+		return errors.New("give_up_at is not an integer: set it to a Unix time in seconds, or to null")
+	case time.Now().Unix() >= row.giveUpAt.Int64:
 		return errGivenUp
 	case err != nil:
 		return fmt.Errorf("the keys and the message type must be escaped as in a Go string: correct or delete the row: %w", err)
@@ -160,7 +181,7 @@ func (r *relay) send(ctx context.Context, row row) error {
 	case row.kind == kindSignal:
 		return r.worker.Signal(ctx, oneeffect.Signal{Key: key, MessageType: messageType, Name: row.name, Value: json.RawMessage(row.payload), IdempotencyKey: idempotencyKey})
 	}
-	return fmt.Errorf("this release cannot send a row of kind %q: upgrade the worker", row.kind)
+	return fmt.Errorf("this release cannot send a row of kind %.100q: upgrade the worker", row.kind)
 }
 
 // record stores first, and every other result that is ready. If that fails, the rows are sent again after their leases.
@@ -192,7 +213,7 @@ func (r *relay) fail(ctx context.Context, res result) error {
 	now, text := time.Now(), message.Line(res.err.Error())
 	due := sql.NullInt64{Int64: now.Add(retry.Delay(res.attempts - 1)).Unix(), Valid: true}
 	if errors.Is(res.err, oneeffect.ErrStartRejected) || errors.Is(res.err, oneeffect.ErrSignalRejected) {
-		res.giveUpAt = min(res.giveUpAt, now.Add(retryRejectedFor).Unix())
+		res.giveUpAt.Int64 = min(res.giveUpAt.Int64, now.Add(retryRejectedFor).Unix())
 	}
 	switch {
 	case errors.Is(res.err, errGivenUp):
@@ -205,6 +226,20 @@ func (r *relay) fail(ctx context.Context, res result) error {
 	return r.postpone(ctx, res.row, due)
 }
 
+// logRow names the row and its task by their ids. Only the row's error keeps the key, which may be personal data (S8).
 func (r *relay) logRow(ctx context.Context, level slog.Level, msg string, res result) {
-	r.log.Log(ctx, level, msg, "row", res.id, "kind", res.kind, "name", res.name, "attempts", res.attempts, "err", res.err) //nolint:sloglint // each caller passes a constant
+	key, _ := unescape(res.key) // if that fails, the error quotes nothing
+	attrs := []any{"row", message.Clip(res.id, maxName), "kind", message.Clip(res.kind, maxName), "name", message.Clip(res.name, maxName), "attempts", res.attempts}
+	if messageType, err := unescape(res.messageType); err == nil && messageType != "" {
+		attrs = append(attrs, "task", decoder.ClaimID(r.setup.Consumer, messageType, key))
+	}
+	r.log.Log(ctx, level, msg, append(attrs, "err", message.Line(withoutKey(res.err.Error(), key)))...) //nolint:sloglint // each caller passes a constant
+}
+
+// withoutKey removes a task's key from the text of an error, in each form in which the task service prints one.
+func withoutKey(text, key string) string {
+	for _, form := range []string{key, decoder.Storable(key), strings.TrimSpace(key)} {
+		text = strings.ReplaceAll(text, strconv.Quote(form), "KEY")
+	}
+	return text
 }

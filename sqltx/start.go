@@ -22,10 +22,11 @@ const maxPayload = 252 << 10
 // running Worker. The payload's limit is 252 KiB.
 //
 // A running worker of the same consumer passes the row to [oneeffect.Worker.Start] and deletes it, usually within
-// 300 ms. So give every Worker the same source and [oneeffect.Config.Consumer], and keep one running: a row wakes no
+// 200 ms. So give every Worker the same source and [oneeffect.Config.Consumer], and keep one running: a row wakes no
 // replica. Rows are sent in no particular order. The task continues the trace of ctx.
 //
 // If the error wraps [oneeffect.ErrStartRejected], s is invalid, and tx is untouched. After any other error, roll back.
+// tx may have any search_path. Start does not change its role, which needs the privilege to insert into the table.
 //
 // A row that fails is tried again, at intervals that grow to five minutes. Suppose that it is rejected, because its key
 // belongs to a task with another payload, or no worker has its handler. It is then tried for one day, and stays until
@@ -43,7 +44,7 @@ func (db *DB) Start(ctx context.Context, tx *sql.Tx, s oneeffect.Start) error {
 	}
 	request := queues.StartRequest{Ref: tasks.Ref{Key: s.Key, MessageType: s.MessageType}, Type: s.Type, Payload: payload}
 	if err := cmp.Or(db.outbox.invalid, err, request.Check(db.outbox.setup)); err != nil {
-		return fmt.Errorf("%w: start task %.100q: %w", oneeffect.ErrStartRejected, s.Key, err)
+		return fmt.Errorf("%w: start a task of handler %.100q: %w", oneeffect.ErrStartRejected, s.Type, err)
 	}
 	r := row{id: rand.Text(), kind: kindStart, name: s.Type, key: s.Key, messageType: s.MessageType, payload: string(payload)}
 	if s.Again {
@@ -66,7 +67,7 @@ func (db *DB) Signal(ctx context.Context, tx *sql.Tx, s oneeffect.Signal) error 
 	value, err := json.Marshal(s.Value)
 	request := tasks.SignalRequest{Name: s.Name, Value: value}
 	if err := cmp.Or(db.outbox.invalid, err, queues.CheckSignal(request, db.outbox.setup, tasks.Ref{Key: s.Key, MessageType: s.MessageType})); err != nil {
-		return fmt.Errorf("%w: signal task %.100q: %w", oneeffect.ErrSignalRejected, s.Key, err)
+		return fmt.Errorf("%w: send signal %.100q: %w", oneeffect.ErrSignalRejected, s.Name, err)
 	}
 	id := rand.Text()
 	return db.outbox.insert(ctx, tx, row{

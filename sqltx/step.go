@@ -7,15 +7,17 @@ import (
 	"oneeffect"
 )
 
-// Func is a handler or step whose only effect is its writes through tx. It must neither commit nor roll back, and must
-// return when ctx is cancelled. A write through the pool, or a call of an API, is outside the transaction and can
-// happen twice. With SQLite or a pool of one connection, it also waits for tx until the step times out.
+// Func is a handler or step whose only effect is its writes through tx. It must return when ctx is cancelled. It may
+// set a search_path or a role. If it commits or rolls back, also with a statement or a trigger, its task fails with an
+// unknown effect. A write through the pool, or a call of an API, is outside the transaction and can happen twice. With
+// SQLite or a pool of one connection, it also waits for tx until the step times out.
 //
-// If the function returns nil, its writes are committed with a receipt that stores the result, so return ids and not
-// personal data. The result must survive a round trip through encoding/json, in at most 1 MiB.
+// If the function returns nil, its writes are committed with a receipt that stores the result. The result must survive
+// a round trip through encoding/json, in at most 1 MiB.
 //
 // An error, a panic or a timeout rolls the writes back. [oneeffect.Permanent] then rejects the step, and
 // [oneeffect.RetryAfter] retries it later. Anything else spends a try, including a serialization failure or a deadlock.
+// Timeouts of several tasks open the step's circuit breaker, so tasks wait for a migration's lock.
 type Func[P, R any] = func(ctx context.Context, tx *sql.Tx, t oneeffect.Task[P]) (R, error)
 
 // Handle is [oneeffect.Handle] for a task that is one transaction. If a deposit of 10 is delivered twice, or its worker

@@ -6,11 +6,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
-	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -25,9 +25,10 @@ type stage int
 
 const (
 	notBegun    stage = iota
-	notInserted       // the receipt exists, or its insert failed; the function has not run
+	notInserted       // a receipt exists, or its insert failed; the function has not run
 	rolledBack        // no commit was sent
-	inDoubt           // the commit failed, or the function has ended the transaction
+	inDoubt           // the commit failed
+	ended             // the function has ended the transaction
 )
 
 // resolveTimeout limits the statements after a failed transaction, which also run if the step has timed out.
@@ -35,16 +36,21 @@ const resolveTimeout = 2 * time.Second
 
 var (
 	errNotInserted = errors.New("a later attempt has taken over")
-	errEndedByFunc = errors.New("the function has ended its transaction: remove its Commit or Rollback, and return an error to roll back")
-	errNoResult    = errors.New("the step's receipt has no result, so its function has committed by itself: remove that Commit, check what it has written, and resolve the step")
+	errEnded       = errors.New("it returned no error")
+)
+
+const (
+	whyEnded = "the step's function has ended its transaction with Commit, Rollback or a statement, so some of its writes may be committed: make it return an error instead"
+	waysOut  = "check the database, and then resolve the step if its writes are there, or else replay it with --assert-nothing-applied --new-key"
 )
 
 // runOnce runs fn in a transaction with the step's receipt, or returns the result of the attempt that has done so.
 func runOnce[P, R any](ctx context.Context, db *DB, t oneeffect.Task[P], fn Func[P, R]) (result R, err error) {
-	if t.IdempotencyKey == "" {
-		return result, errors.New("sqltx: the task has no idempotency key: in a unit test, set Task.IdempotencyKey")
+	r, err := db.receiptOf(ctx, t.IdempotencyKey, t.Attempt, t.FirstCallAt)
+	if err != nil {
+		return result, err
 	}
-	r := receipt{db, fmt.Sprintf("%x", sha256.Sum256([]byte(t.IdempotencyKey))), t.Attempt, t.FirstCallAt.Unix()}
+	began, waited := time.Now(), db.pool.Stats().WaitDuration
 	reached, err := r.transact(ctx, func(tx *sql.Tx) (encoded []byte, err error) {
 		defer func() {
 			if p := recover(); p != nil { // the worker would take a panic for an unknown outcome
@@ -53,12 +59,15 @@ func runOnce[P, R any](ctx context.Context, db *DB, t oneeffect.Task[P], fn Func
 			}
 		}()
 		if result, err = fn(ctx, tx, t); err != nil {
-			return nil, err
+			return nil, blamePooler(err)
 		}
 		return encodeResult(result)
 	})
 	if err == nil {
 		return result, nil
+	}
+	if timedOut(ctx, err) && db.pool.Stats().WaitDuration-waited > time.Since(began)/2 {
+		err = db.blamePool(err)
 	}
 	stored, err := r.resolve(ctx, reached, err)
 	if err != nil {
@@ -70,68 +79,125 @@ func runOnce[P, R any](ctx context.Context, db *DB, t oneeffect.Task[P], fn Func
 	return result, nil
 }
 
+// receiptOf returns the receipt of one attempt. A unit test has no claim, so its tasks share an empty secret.
+func (db *DB) receiptOf(ctx context.Context, key string, attempt int, firstCall time.Time) (r receipt, err error) {
+	if key == "" {
+		return r, errors.New("sqltx: the task has no idempotency key: in a unit test, set Task.IdempotencyKey")
+	}
+	r = receipt{DB: db, hash: fmt.Sprintf("%x", sha256.Sum256([]byte(key))), attempt: attempt, firstCall: firstCall.Unix()}
+	r.attempted = func(int64) bool { return attempt > 1 }
+	var secret string
+	if owner := handler.OwnerOf(ctx); owner != nil {
+		r.attempted = owner.Attempted
+		secret, err = owner.Secret(ctx)
+	}
+	if err == nil {
+		r.seal, err = newSeal(secret, r.hash)
+	}
+	if err != nil {
+		return r, oneeffect.RetryAfter(0, err)
+	}
+	return r, nil
+}
+
+func timedOut(ctx context.Context, err error) bool {
+	return errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) || hasCode(err, codeLockTimeout, codeStatementTimeout)
+}
+
 // transact inserts the receipt, calls write, and commits. It releases its connection before it returns.
-func (r receipt) transact(ctx context.Context, write func(*sql.Tx) (result []byte, err error)) (stage, error) {
+func (r receipt) transact(ctx context.Context, write func(*sql.Tx) (result []byte, err error)) (_ stage, err error) {
 	conn, err := r.pool.Conn(ctx)
 	if err != nil {
 		return notBegun, err
 	}
-	defer conn.Close()
-	tx, err := conn.BeginTx(ctx, nil)
-	if err != nil {
+	defer func() {
+		if isReadOnly(err) {
+			discard(conn)
+			r.leaveReadOnly(ctx)
+		}
+		_ = conn.Close()
+	}()
+	p := pending{receipt: r}
+	if p.schema, err = r.schemaOf(ctx, conn, receipts); err != nil {
+		return notInserted, err
+	}
+	if p.tx, err = conn.BeginTx(ctx, nil); err != nil {
 		return notBegun, err
 	}
-	defer tx.Rollback() //nolint:errcheck // the database also rolls back if the connection is broken
-	if inserted, err := r.insert(ctx, tx); !inserted {
-		return notInserted, cmp.Or(err, errNotInserted)
+	defer p.tx.Rollback() //nolint:errcheck // the database also rolls back if the connection is broken
+	if err := p.insert(ctx); err != nil {
+		return notInserted, err
 	}
-	result, err := write(tx)
+	result, err := write(p.tx)
+	if err != nil && p.ended(ctx) {
+		return ended, err
+	}
 	if err == nil {
-		err = cmp.Or(r.complete(ctx, tx, result), handler.BeforeCommit(ctx))
+		err = cmp.Or(p.complete(ctx, result), handler.BeforeCommit(ctx))
 	}
 	if err != nil {
-		if errors.Is(tx.Rollback(), sql.ErrTxDone) && ctx.Err() == nil {
-			return inDoubt, fmt.Errorf("%w (%w)", errEndedByFunc, err)
+		if errors.Is(p.tx.Rollback(), sql.ErrTxDone) && ctx.Err() == nil || errors.Is(err, errEnded) {
+			return ended, err
 		}
 		return rolledBack, err
 	}
-	if err = tx.Commit(); err != nil {
-		// Discard the connection. If its transaction is still open, a read on it would find the uncommitted receipt.
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
-		return inDoubt, fmt.Errorf("commit: %w", err)
+	switch err = cmp.Or(p.tx.Commit(), ctx.Err()); { // see receipt.commit
+	case err == nil:
+		return 0, nil
+	case r.dialect == SQLite && strings.Contains(err.Error(), "no transaction is active"):
+		return ended, errEnded
 	}
-	return 0, nil
+	discard(conn) // if its transaction is still open, a read on it would find the uncommitted receipt
+	return inDoubt, fmt.Errorf("commit: %w", err)
 }
 
 // resolve finds out whether the step is applied, after its transaction has failed with cause. It returns the stored
 // result, or an error that tells the worker what is known.
 func (r receipt) resolve(ctx context.Context, reached stage, cause error) ([]byte, error) {
-	if reached == notBegun {
-		return nil, &handler.NotAppliedError{Err: fmt.Errorf("begin a transaction: %w", cause), Outage: true}
-	}
+	failure := &handler.NotAppliedError{Err: cause, Timeout: timedOut(ctx, cause)}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveTimeout)
 	defer cancel()
-	postponed := false
-	if reached == inDoubt || reached == rolledBack && r.attempt > 1 {
-		barred, err := r.barEarlierAttempts(ctx)
-		if barred {
-			return nil, &handler.NotAppliedError{Err: cause, Never: true}
+	switch {
+	case reached == notBegun:
+		return nil, &handler.NotAppliedError{Err: fmt.Errorf("begin a transaction: %w", blamePooler(cause)), Outage: true}
+	case reached == ended: // S6
+		r.obstruct(ctx)
+		return nil, &handler.UnknownError{Text: fmt.Sprintf("%s; %s (%v)", whyEnded, waysOut, cause), Obstructed: true}
+	case reached == inDoubt, reached == rolledBack && r.attempt > 1:
+		var err error
+		if failure.Never, err = r.barEarlierAttempts(ctx); failure.Never {
+			return nil, failure
 		}
 		// Without that proof, a rejection could end the task with an unknown effect. So wait for the database.
-		postponed = err != nil && oneeffect.ClassOf(cause) == oneeffect.ClassPermanent
+		failure.Outage = err != nil && oneeffect.ClassOf(cause) == oneeffect.ClassPermanent
 	}
-	result, err := r.read(ctx)
-	switch {
-	case err == nil && result == nil:
-		return nil, errNoResult
-	case err == nil:
-		return result, nil
+	switch found := r.read(ctx); {
+	case found != nil:
+		return r.adopt(ctx, found)
 	case reached == notInserted:
 		return nil, &handler.NotAppliedError{Err: fmt.Errorf("insert the receipt: %w", r.explain(ctx, receipts, cause)), Outage: true}
 	case reached == rolledBack:
-		return nil, &handler.NotAppliedError{Err: cause, Outage: postponed}
+		return nil, failure
 	}
-	return nil, errors.New(cause.Error()) // not wrapped, because a Permanent in it would deny the effect
+	return nil, &handler.UnknownError{Text: cause.Error(), Outage: failure.Timeout}
+}
+
+// adopt returns the result of a committed receipt, if that is this task's own, and would survive a failover.
+func (r receipt) adopt(ctx context.Context, found *stored) ([]byte, error) {
+	result, own := r.own(found)
+	if !own {
+		why := "this task cannot prove it its own: an earlier task with the same key may have written it, before the claims were lost or reset"
+		if !found.result.Valid {
+			why = "it has no result: " + whyEnded
+		}
+		at := time.Unix(found.firstCall, 0).UTC()
+		text := fmt.Sprintf("the step has a receipt that is %v old, from %s, and %s; %s", max(time.Since(at), 0).Round(time.Second), at.Format(time.RFC3339), why, waysOut)
+		return nil, &handler.UnknownError{Text: text, Obstructed: true}
+	}
+	if err := r.awaitStandby(ctx); err != nil {
+		return nil, &handler.UnknownError{Text: "the step is committed, but the database has not confirmed that its synchronous standby has the commit: " + err.Error(), Outage: true}
+	}
+	return result, nil
 }
 
 // encodeResult fails before the commit if the worker could not store the result, or a later attempt could not read it.

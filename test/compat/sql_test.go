@@ -17,7 +17,8 @@ func ledger(t *testing.T, v version) string {
 func TestInProgress_SQLReceiptsAndOutbox(t *testing.T) { bothWays(t, last, testSQL) }
 
 // One version is killed after a transaction's commit, which only its receipt records, and leaves a start in the outbox
-// table. The other version returns the receipt's result without running the function again, and sends the start.
+// table. The other version sends the start, and does not run the function again. This version returns the receipt's
+// result. The release cannot open a sealed one, so its task waits for this version, or for an operator.
 func testSQL(t *testing.T, release, from, to version) {
 	before, now := ledger(t, from), ledger(t, to)
 	s := jobSystem(t, release)
@@ -44,7 +45,18 @@ func testSQL(t *testing.T, release, from, to version) {
 
 	s.expireLocks()
 	s.wantUpgrade(release)
-	s.spawn("env", command(now, "")...)
+	kill = s.spawn("env", command(now, "")...)
+	if to == release {
+		s.awaitJobs("COMPLETED", "deposit/started")
+		s.eventually(func() (bool, string) {
+			got := s.taskctl(to, "get", "committed", "--queue=jobs", "--output=json")
+			return strings.Contains(got, "the step is applied, but"), got
+		})
+		s.awaitJobs("IN_PROGRESS", "deposit/committed")
+		kill()
+		s.expireLocks()
+		s.spawn("env", command(before, "")...)
+	}
 	s.awaitJobs("COMPLETED", "deposit/committed", "deposit/started")
 	s.wantCalls(1, "deposit/committed", "deposit/started")
 	if got := run(now, "list"); got != "committed started" {

@@ -131,10 +131,13 @@ func TestChange_RollbackFromSQLTxRepeatsNoWrite(t *testing.T) {
 		exec(p.t, p.pool, "create table orders (name text)")
 		const insert = "insert into orders values ('a')"
 		next, old := p.replica("new"), p.replica("old")
+		pool, faults := p.d.connectFaulty(p.t, p.source)
+		faults.failCommit(responseLost, true) // leaves the outcome unknown, as a crash after the commit does
+		db := sqltx.New(next.Worker, pool, p.d.dialect)
 		oneeffect.HandleWorkflow(next.Worker, "order", func(wf *flow) (string, error) {
-			return sqltx.RunStep(wf, next.db, "save", func(ctx context.Context, tx *sql.Tx, _ oneeffect.Task[string]) (string, error) {
+			return sqltx.RunStep(wf, db, "save", func(ctx context.Context, tx *sql.Tx, _ oneeffect.Task[string]) (string, error) {
 				_, err := tx.ExecContext(ctx, insert)
-				return "", errors.Join(err, tx.Commit()) // leaves the outcome unknown, as a crash after the commit does
+				return "", err
 			})
 		})
 		oneeffect.HandleWorkflow(old.Worker, "order", func(wf *flow) (string, error) {

@@ -55,14 +55,14 @@ type tapConn struct {
 }
 
 func (c tapConn) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
-	if err := (*c.tap.hook.Load())(statement); err != nil {
+	if err := (*c.tap.hook.Load())(unqualified(statement)); err != nil {
 		return nil, err
 	}
 	return c.Conn.(driver.ExecerContext).ExecContext(ctx, statement, args)
 }
 
 func (c tapConn) QueryContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Rows, error) {
-	if err := (*c.tap.hook.Load())(statement); err != nil {
+	if err := (*c.tap.hook.Load())(unqualified(statement)); err != nil {
 		return nil, err
 	}
 	return c.Conn.(driver.QueryerContext).QueryContext(ctx, statement, args)

@@ -105,7 +105,7 @@ func (c *faultyConn) send(statement string, do func() error) error {
 	f, how := c.driver, noFault
 	f.mu.Lock()
 	if f.sent = append(f.sent, statement); f.rule != nil {
-		how = f.rule(statement)
+		how = f.rule(unqualified(statement))
 	}
 	f.mu.Unlock()
 	switch how {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -71,6 +72,11 @@ func (d database) create(t testing.TB) string {
 	address.RawQuery = query.Encode()
 	return address.String()
 }
+
+var testSchema = regexp.MustCompile(`\btest_\w+\.`)
+
+// unqualified returns a statement without the name of the schema from create.
+func unqualified(statement string) string { return testSchema.ReplaceAllString(statement, "") }
 
 // connect opens a pool, which is closed when the test ends. In virtual time, pass the t of the bubble.
 func (d database) connect(t testing.TB, source string) *sql.DB {

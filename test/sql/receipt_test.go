@@ -22,7 +22,7 @@ func TestReceipt_StoredFormat(t *testing.T) {
 		b := d.openBank(t)
 		const hashOfABC = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 		exec(t, b.pool, "insert into oneeffect_receipts (key_hash, result, created_at) values ($1, '9007199254740993', 1)", hashOfABC)
-		got, err := invoke(t.Context(), b.pool, d.dialect, attemptOf("abc", 1), func(context.Context, *sql.Tx, amountTask) (any, error) { return "ran", nil })
+		got, err := invoke(t.Context(), b.pool, d.dialect, attemptOf("abc", 2), func(context.Context, *sql.Tx, amountTask) (any, error) { return "ran", nil })
 		if err != nil || fmt.Sprint(got) != "9007199254740993" {
 			t.Errorf("got %v, %v, want the stored result", got, err)
 		}
@@ -79,6 +79,42 @@ func TestReceipt_RejectionBarsAStalledAttempt(t *testing.T) {
 		}
 		b.want(t, 20, 4)
 	})
+}
+
+// A child's attempt 3 bars its stalled attempt 2. The successor's attempt 2 must not lift that (sqltx/S5).
+func TestReceipt_SuccessorDoesNotLowerTheFence(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, d database) {
+		b := d.openBank(t)
+		successor := attemptOf("a", 2)
+		successor.FirstCallAt = firstCall.Add(time.Minute)
+		for _, task := range []amountTask{attemptOf("a", 3), successor} {
+			_, err := invoke(t.Context(), b.pool, d.dialect, task, b.depositThen(func(context.Context, *sql.Tx, amountTask) error { return errDeclined }))
+			if oneeffect.ClassOf(err) != oneeffect.ClassPermanent {
+				t.Fatalf("got %v, want a rejection", err)
+			}
+		}
+		if _, err := invoke(t.Context(), b.pool, d.dialect, attemptOf("a", 2), b.deposit); oneeffect.ClassOf(err) != oneeffect.ClassRetryAfter {
+			t.Errorf("the stalled attempt: got %v, want that it is not applied", err)
+		}
+		b.want(t, 0, 2)
+	})
+}
+
+// The function's error on SQLite comes after a trigger has rolled back, and after a write outside the transaction. The
+// next attempt does not know of that, as after a crash (sqltx/S6).
+func TestReceipt_EndedTransactionObstructsTheNextAttempt(t *testing.T) {
+	b := sqlite.openBank(t)
+	exec(t, b.pool, "create table audit (what text); create trigger closed before insert on audit begin select raise(rollback, 'closed'); end")
+	for attempt := range 2 {
+		_, err := invoke(t.Context(), b.pool, sqltx.SQLite, attemptOf("a", attempt+1), func(ctx context.Context, tx *sql.Tx, t amountTask) (int, error) {
+			_, _ = tx.ExecContext(ctx, "insert into audit values ('deposit')")
+			return b.deposit(ctx, tx, t)
+		})
+		if oneeffect.ClassOf(err) != oneeffect.ClassUnknown {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
+	}
+	b.want(t, 10, 1)
 }
 
 func TestReceipt_RejectionWaitsForItsProof(t *testing.T) {
@@ -202,7 +238,9 @@ func TestStep_AddsTwoStatements(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		plain := b.countStatements(t, func() error { return b.plainDeposit(ctx) })
-		if step := b.countStatements(t, func() error { return b.stepDeposits()(ctx) }); plain != 3 || step != 5 {
+		deposit := b.stepDeposits()
+		must(t, deposit(ctx)) // the first step also finds the table's schema
+		if step := b.countStatements(t, func() error { return deposit(ctx) }); plain != 3 || step != 5 {
 			t.Errorf("a step sends %d statements and a plain transaction %d, want 5 and 3", step, plain)
 		}
 	})

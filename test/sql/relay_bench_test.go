@@ -3,16 +3,19 @@ package sql_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"flag"
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/measure"
+	"oneeffect/sqltx"
 	"oneeffect/test/fixture"
 )
 
@@ -76,6 +79,9 @@ func TestRelay_Benchmark(t *testing.T) {
 	postgres.require(t)
 	var table measure.Table
 	measureRowDelay(t, &table)
+	measureStepDelay(t, &table, "in the worker's process", 80)
+	measureStepDelay(t, &table, "in another process", 130)
+	measureLease(t, &table)
 	measureRowBacklog(t, &table, 1)
 	measureRowBacklog(t, &table, 3)
 	measureRowMemory(t, &table)
@@ -109,8 +115,66 @@ func measureRowDelay(t *testing.T, table *measure.Table) {
 			s.Must(err)
 			longest = max(longest, time.Since(committed))
 		}
-		relayRow(t, table, "commit until Worker.Start has sent its message, longest", "ms", longest.Seconds()*1000, 0, 300)
+		relayRow(t, table, "commit until Worker.Start has sent its message, longest", "ms", longest.Seconds()*1000, 0, 200)
 	})
+}
+
+// measureStepDelay measures from the commit of a request to that of its task's step, at each phase of the poll. Every SQL
+// statement has the latency, including begin and commit.
+func measureStepDelay(t *testing.T, table *measure.Table, where string, target float64) {
+	withRelaySite(t, func(s relaySite) {
+		committed := make(chan time.Time, 1)
+		pool := sql.OpenDB(slowConnector{&faultyDriver{inner: s.pool.Driver(), source: s.source}, committed})
+		s.t.Cleanup(func() { _ = pool.Close() })
+		pool.SetMaxIdleConns(10)
+		w := s.bare("worker")
+		db := sqltx.New(w, pool, sqltx.PostgreSQL)
+		sqltx.Handle(db, "book", func(ctx context.Context, tx *sql.Tx, _ oneeffect.Task[int]) (int, error) {
+			_, err := tx.ExecContext(ctx, "insert into booked default values")
+			return 0, err
+		})
+		exec(s.t, s.pool, "create table booked (id serial)")
+		s.t.Cleanup(s.Go(w.Run))
+		if where != "in the worker's process" {
+			db = s.api
+		}
+		var delays []float64
+		for i := range 101 {
+			time.Sleep(time.Second + time.Duration(i)*time.Millisecond)
+			s.commit(s.pool, func(tx *sql.Tx) error {
+				defer time.Sleep(relaySQLLatency) // of the commit
+				return db.Start(s.Context(), tx, oneeffect.Start{Type: "book", Key: fmt.Sprint(i), Payload: i})
+			})
+			began := time.Now()
+			delays = append(delays, (<-committed).Sub(began).Seconds()*1000)
+		}
+		slices.Sort(delays)
+		relayRow(t, table, "request's commit until its step's commit, "+where+", median", "ms", delays[len(delays)/2], 0, target)
+	})
+}
+
+// slowConnector delays every statement, and reports the time of each commit.
+type slowConnector struct {
+	*faultyDriver
+	committed chan time.Time
+}
+
+func (c slowConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	own := &faultyDriver{inner: c.inner, source: c.source} // a rule runs under its driver's lock
+	own.inject(func(statement string) fault {
+		if time.Sleep(relaySQLLatency); statement == "commit" {
+			c.committed <- time.Now()
+		}
+		return noFault
+	})
+	return own.Connect(ctx)
+}
+
+// measureLease compares a large and a small backlog.
+func measureLease(t *testing.T, table *measure.Table) {
+	large, small := explainRelay(t, 50000), explainRelay(t, 1000)
+	relayRow(t, table, "pages for a poll, a lease and a delete, backlog of 50000 ÷ 1000", "ratio", large.pages/small.pages, 0, 2)
+	table.Row("their time on the server, 50000 ÷ 1000", "ratio", measure.Goal{}, "").Add(large.milliseconds / small.milliseconds)
 }
 
 func measureRowBacklog(t *testing.T, table *measure.Table, workers int) {

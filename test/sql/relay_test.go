@@ -87,8 +87,9 @@ func TestRelay_GivesUpATriedRowBeforeItsClaimExpires(t *testing.T) {
 
 func TestRelay_TriesARejectedRowForADay(t *testing.T) {
 	inDepot(t, func(p *depot) {
+		forget := func(c *oneeffect.Config) { c.Forget = 30 * aDay }
 		p.start("ship", "1", "first")
-		r := p.work("worker")
+		r := p.work("worker", forget)
 		p.start("ship", "1", "rival")
 		p.pass(time.Second)
 		for _, wait := range []struct {
@@ -97,7 +98,7 @@ func TestRelay_TriesARejectedRowForADay(t *testing.T) {
 		}{{aDay - time.Minute, 1}, {2 * time.Minute, 0}, {40 * aDay, 0}} {
 			r.stop()
 			p.pass(wait.length)
-			r = p.work("worker")
+			r = p.work("worker", forget)
 			p.want("first", 1)
 			if due := p.rows("due_at is not null"); due != wait.due || p.rows("error like '%another payload%'") != 1 {
 				p.t.Fatalf("after another %v, %d rows will be tried, want %d with their error", wait.length, due, wait.due)
@@ -171,7 +172,7 @@ func TestRelay_StalledWorkerChangesNothing(t *testing.T) {
 	inDepot(t, func(p *depot) {
 		stalled, resume := p.work("stalled"), make(chan struct{})
 		stalled.pool.before(func(statement string) error {
-			if strings.HasPrefix(statement, "update") {
+			if strings.Contains(statement, "error = ") {
 				<-resume
 			}
 			return nil
@@ -360,8 +361,8 @@ func TestRelay_IdleWorkerOnlyReads(t *testing.T) {
 			return p.api.Start(p.Context(), tx, oneeffect.Start{Type: "ship", Key: "1", Payload: "parcel"})
 		})
 		r.pool.failOn("no statement has this")
-		if n := polls.Load(); n < 50 || n > 52 {
-			p.t.Errorf("the worker made %d statements in ten seconds, want five a second", n)
+		if n := polls.Load(); n < 100 || n > 102 {
+			p.t.Errorf("the worker made %d statements in ten seconds, want ten a second", n)
 		}
 		p.wantLines(0, "outbox relay failed")
 	})

@@ -168,6 +168,8 @@ func TestStart_InvalidOneLeavesTheTransactionUsable(t *testing.T) {
 			check(oneeffect.ErrSignalRejected, map[string]error{
 				"Key":         p.api.Signal(ctx, tx, noteFor("", "")),
 				"16384":       p.api.Signal(ctx, tx, noteFor("L", strings.Repeat("x", 16<<10))),
+				"1024":        p.api.Signal(ctx, tx, oneeffect.Signal{Key: "L", MessageType: strings.Repeat("t", 1025), Name: "note"}),
+				"UTF-8 text":  p.api.Signal(ctx, tx, noteFor("\xff", "")),
 				"signal name": p.api.Signal(ctx, tx, oneeffect.Signal{Key: "L", MessageType: "listen"}),
 				"MessageType": p.api.Signal(ctx, tx, oneeffect.Signal{Key: "L", Name: "note"}),
 				"UTF-8":       p.api.Signal(ctx, tx, oneeffect.Signal{Key: "L", MessageType: "listen", Name: "note", Value: json.RawMessage("\"\xff\"")}),

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"oneeffect"
 	"oneeffect/client"
@@ -41,11 +44,6 @@ func TestHandle_RollsBackAfterAFailure(t *testing.T) {
 			}
 			return errDeclined
 		}, "DownstreamRejected", "declined", 5},
-		"its own Rollback": {func(_ context.Context, tx *sql.Tx, _ amountTask) error { return tx.Rollback() }, "AttemptsExhausted", "Rollback", 3},
-		"a rollback statement": {func(ctx context.Context, tx *sql.Tx, _ amountTask) error {
-			_, err := tx.ExecContext(ctx, "rollback")
-			return err
-		}, "AttemptsExhausted", "rolled back", 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachDatabase(t, func(t *testing.T, d database) {
@@ -61,17 +59,80 @@ func TestHandle_RollsBackAfterAFailure(t *testing.T) {
 	}
 }
 
-func TestHandle_FunctionThatCommitsRunsOnce(t *testing.T) {
-	for name, then := range map[string]error{"and succeeds": nil, "and returns Permanent": errDeclined} {
-		t.Run(name, func(t *testing.T) {
-			eachDatabase(t, func(t *testing.T, d database) {
-				d.runBank(t, func(b *bank, _ *oneeffect.Worker, db *sqltx.DB) {
-					commit := func(_ context.Context, tx *sql.Tx, _ amountTask) error { return errors.Join(tx.Commit(), then) }
-					sqltx.Handle(db, "deposit", b.depositThen(commit), oneeffect.WithAttempts(3))
-				}, func(t *testing.T, b *bank, sys *oneeffecttest.System) {
-					wantFailure(t, sys.Wait(sys.Submit("deposit", 10)), "AttemptsExhausted", "unknown", "Commit")
-					b.want(t, 10, 1)
+// A function that has ended its transaction leaves an unknown effect, and runs again only under a new key (sqltx/S6).
+func TestHandle_FunctionThatEndsItsTransactionRunsOnce(t *testing.T) {
+	const again = "update account set balance = balance + 1"
+	statements := func(all ...string) func(context.Context, *sql.Tx) {
+		return func(ctx context.Context, tx *sql.Tx) {
+			for _, statement := range all {
+				_, _ = tx.ExecContext(ctx, statement)
+			}
+		}
+	}
+	for how, c := range map[string]struct {
+		end     func(context.Context, *sql.Tx)
+		balance int
+	}{
+		"Commit":              {func(_ context.Context, tx *sql.Tx) { _ = tx.Commit() }, 10},
+		"Rollback":            {func(_ context.Context, tx *sql.Tx) { _ = tx.Rollback() }, 0},
+		"commit":              {statements("commit", again), 11},
+		"rollback":            {statements("rollback", again), 1},
+		"rollback, and begin": {statements("rollback", again, "begin"), 1},
+	} {
+		for name, then := range map[string]error{"success": nil, "an error": errInjected, "Permanent": errDeclined} {
+			t.Run(how+"/"+name, func(t *testing.T) {
+				eachDatabase(t, func(t *testing.T, d database) {
+					d.runBank(t, func(b *bank, _ *oneeffect.Worker, db *sqltx.DB) {
+						b.pool.SetMaxOpenConns(1)
+						sqltx.Handle(db, "deposit", b.depositThen(func(ctx context.Context, tx *sql.Tx, _ amountTask) error {
+							if b.runs.Load() > 1 { // as after a correction
+								return nil
+							}
+							c.end(ctx, tx)
+							return then
+						}))
+					}, func(t *testing.T, b *bank, sys *oneeffecttest.System) {
+						id := sys.Submit("deposit", 10)
+						wantFailure(t, sys.Wait(id), "OutcomeUnknown", "unknown", "ended its transaction", "--new-key")
+						b.want(t, c.balance, 1)
+						replayWithNewKey(t, sys, id)
+						wantValue(t, sys.Wait(id), fmt.Sprint(c.balance+10))
+					})
 				})
+			})
+		}
+	}
+}
+
+// Timeouts open the circuit breaker, so tasks outlast a lock that would use up their tries.
+func TestHandle_TimeoutsMakeTasksWait(t *testing.T) {
+	for name, wait := range map[string]func(context.Context) error{
+		"the step's timeout": func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+		"lock_timeout":       func(context.Context) error { return &pgconn.PgError{Code: "55P03"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			postgres.require(t) // SQLite has one writer, which would wait in real time
+			var migrated atomic.Bool
+			postgres.runBank(t, func(b *bank, _ *oneeffect.Worker, db *sqltx.DB) {
+				sqltx.Handle(db, "deposit", func(ctx context.Context, tx *sql.Tx, t amountTask) (int, error) {
+					if !migrated.Load() {
+						return 0, wait(ctx)
+					}
+					return b.deposit(ctx, tx, t)
+				}, oneeffect.WithAttempts(3), oneeffect.WithTimeout(time.Second), oneeffect.WithBackoff(time.Second, 2*time.Second))
+			}, func(t *testing.T, b *bank, sys *oneeffecttest.System) {
+				var ids []string
+				for range 6 {
+					ids = append(ids, sys.Submit("deposit", 10))
+				}
+				time.Sleep(time.Minute)
+				migrated.Store(true)
+				for _, id := range ids {
+					if r := sys.Wait(id); r.Status != oneeffecttest.Completed {
+						t.Errorf("got %+v", r)
+					}
+				}
+				b.want(t, 60, 6)
 			})
 		})
 	}
@@ -177,12 +238,29 @@ func TestHandle_RollsBackAResultThatCannotBeStored(t *testing.T) {
 	}
 }
 
-func replay(t *testing.T, sys *oneeffecttest.System, id string, newKey bool) {
+func operatorOf(t *testing.T, sys *oneeffecttest.System) *client.Client {
 	t.Helper()
 	sys.Drain()
 	api, err := client.New("http://127.0.0.1", client.Options{Transport: oneeffecttest.HTTPClient(sys.API()).Transport})
 	must(t, err)
-	_, err = api.Replay(t.Context(), id, client.ReplayOptions{Reason: "corrected", NewKey: newKey})
+	return api
+}
+
+func replay(t *testing.T, sys *oneeffecttest.System, id string, newKey bool) {
+	t.Helper()
+	_, err := operatorOf(t, sys).Replay(t.Context(), id, client.ReplayOptions{Reason: "corrected", NewKey: newKey})
+	must(t, err)
+}
+
+// replayWithNewKey follows the advice for an obstructed key, once a plain replay has been rejected (worker/W35).
+func replayWithNewKey(t *testing.T, sys *oneeffecttest.System, id string) {
+	t.Helper()
+	sys.Advance(time.Hour) // an assertion must wait for the last call
+	api := operatorOf(t, sys)
+	if _, err := api.Replay(t.Context(), id, client.ReplayOptions{Reason: "unchecked"}); err == nil {
+		t.Fatal("a plain replay was accepted")
+	}
+	_, err := api.Replay(t.Context(), id, client.ReplayOptions{Reason: "checked", AssertNothingApplied: true, NewKey: true})
 	must(t, err)
 }
 

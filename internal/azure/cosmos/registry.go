@@ -122,6 +122,9 @@ func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 // include this result.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }
 
+// SetUnsentRows records the rows of package sqltx that no worker sends, for later writes of the registration.
+func (r *Registrar) SetUnsentRows(rows []registry.UnsentRows) { r.last.Worker.UnsentRows = rows }
+
 // Stop records that the worker has stopped receiving. It may still be draining.
 func (r *Registrar) Stop(ctx context.Context) error {
 	if r.last.Worker.Stopped = true; !r.joined {

@@ -13,6 +13,17 @@ type Workers struct {
 	Workers       []Worker   `json:"workers"`
 	Unserved      []Unserved `json:"unserved"`
 	Warnings      []string   `json:"warnings,omitempty"` // why the lists may be incomplete, such as a failed check
+
+	UnsentRows []UnsentRows `json:"unsentRows,omitempty"`
+}
+
+// UnsentRows describes one consumer's stored starts and signals, in a table of package sqltx, that no worker sends.
+type UnsentRows struct {
+	Source   string    `json:"source,omitzero"` // of the worker that reports them
+	Consumer string    `json:"consumer"`
+	GivenUp  int       `json:"givenUp,omitzero"`  // rows that are not tried again
+	NoWorker int       `json:"noWorker,omitzero"` // rows that no worker of their consumer has tried for five minutes
+	Oldest   time.Time `json:"oldest"`            // when the consumer's oldest row was stored
 }
 
 // Worker describes a registered worker or projector. One that is no longer live is listed if it was the last to

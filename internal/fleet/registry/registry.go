@@ -126,6 +126,8 @@ type Worker struct {
 
 	SendCheck *SendCheck `json:"sendCheck,omitzero"` // whether the worker may send to its -send-to destinations; nil before the first check
 	Account   string     `json:"account,omitzero"`   // as in Identity; a registration of release 0.8.0 lacks it
+
+	UnsentRows []UnsentRows `json:"unsentRows,omitempty"` // what the worker has found in the tables of package sqltx
 }
 
 // SendCheck is the result of a worker's last check that it may send to Setup.SendTo. It lists only the destinations

@@ -46,7 +46,7 @@ func (m Monitor) Report(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	r := Report{AsOf: f.Now, FormatVersion: f.Format, Workers: f.rows()}
+	r := Report{AsOf: f.Now, FormatVersion: f.Format, Workers: f.rows(), UnsentRows: f.UnsentRows("")}
 	for _, host := range namespacesOf(f.Elsewhere) {
 		r.Warnings = append(r.Warnings, "workers of the namespace "+host+" also use this database: connect to that namespace to list them")
 	}

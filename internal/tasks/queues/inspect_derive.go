@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 
 	"oneeffect/internal/core/claim"
@@ -44,7 +45,7 @@ func NewRegistered(fleet registry.Fleet, source string) Registered {
 			r.complete = false
 			continue
 		}
-		isCurrent := slices.ContainsFunc(current, func(other registry.Registration) bool { return other.Workers[0] == w.Workers[0] })
+		isCurrent := slices.ContainsFunc(current, func(other registry.Registration) bool { return reflect.DeepEqual(other.Workers[0], w.Workers[0]) })
 		r.workers = append(r.workers, registeredWorker{w.Setup, c, isCurrent})
 	}
 	return r

@@ -28,6 +28,9 @@ func CheckSignal(r tasks.SignalRequest, setup registry.Setup, to tasks.Ref) erro
 	if err != nil {
 		return err
 	}
+	if err := checkLengths(to); err != nil {
+		return err
+	}
 	return checkRef(to, setup, !leadingClaimID.MatchString(to.Key)) // a child's key or id needs no message type
 }
 

@@ -157,8 +157,8 @@ func (s *Started) repeat(c *claim.Claim) {
 
 // fingerprint validates the request, and returns the fingerprint of its payload.
 func (r StartRequest) fingerprint() (string, error) {
-	if decoder.Storable(r.Key) != r.Key || decoder.Storable(r.MessageType) != r.MessageType {
-		return "", rejectStart("the key and the message type must be UTF-8 text of at most %d bytes", message.MaxDescription)
+	if err := checkLengths(r.Ref); err != nil {
+		return "", rejectStart("%w", err)
 	}
 	err := message.CheckHandlerName(r.Type)
 	if err != nil {
@@ -169,6 +169,13 @@ func (r StartRequest) fingerprint() (string, error) {
 		return "", rejectStart("the payload must be valid JSON: %w", err)
 	}
 	return fingerprint, nil
+}
+
+func checkLengths(r tasks.Ref) error {
+	if decoder.Storable(r.Key) != r.Key || decoder.Storable(r.MessageType) != r.MessageType {
+		return fmt.Errorf("the key and the message type must be UTF-8 text of at most %d bytes", message.MaxDescription)
+	}
+	return nil
 }
 
 // startQueue returns the queue for a start's message, which is also that for children.

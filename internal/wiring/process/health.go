@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -36,6 +37,8 @@ type Health struct {
 	// CheckSend, if set, checks that the process may send to the queues and topics of -send-to. It runs before each
 	// renewal of the process's registration in Cosmos DB.
 	CheckSend func(context.Context) *registry.SendCheck
+	// UnsentRows, if set, has the rows of package sqltx that no worker sends. Each renewal of the registration has them.
+	UnsentRows atomic.Pointer[[]registry.UnsentRows]
 
 	mu         sync.Mutex
 	deliveries streak // the failed deliveries since the last successful one

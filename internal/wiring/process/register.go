@@ -62,6 +62,9 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 			if health.CheckSend != nil {
 				registrar.SetSendCheck(health.CheckSend(ctx))
 			}
+			if rows := health.UnsentRows.Load(); rows != nil {
+				registrar.SetUnsentRows(*rows)
+			}
 			registrar.SetStalled(health.confirmedCause(ctx))
 			wait = renew(registry.Interval)
 		}

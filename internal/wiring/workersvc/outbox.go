@@ -21,13 +21,21 @@ const OutboxTable = "oneeffect_outbox"
 
 // SQLOutbox is a user's database with an OutboxTable.
 type SQLOutbox struct {
-	// Run sends the rows until ctx is cancelled. keep is the retention of claims, and report receives the age of the
-	// oldest row.
-	Run func(ctx context.Context, log *slog.Logger, keep time.Duration, report func(time.Duration))
+	// Run sends the rows until ctx is cancelled.
+	Run func(ctx context.Context, w SQLWorker)
 	// Receipts is how long the receipt of a step lasts.
 	Receipts time.Duration
 	// Backlog lets package oneeffecttest wait for the rows.
 	Backlog func(context.Context) (SQLBacklog, error)
+}
+
+// SQLWorker is what an SQLOutbox gets from the worker that runs it.
+type SQLWorker struct {
+	Log   *slog.Logger
+	Keep  time.Duration // the retention of claims
+	Slots int
+	// Report receives the age of the oldest row that is this worker's or is among the unsent ones.
+	Report func(age time.Duration, unsent []registry.UnsentRows)
 }
 
 // SQLBacklog describes the rows that a worker will still try to send.
@@ -60,16 +68,18 @@ func (s *Service) runSQLOutboxes(ctx context.Context) (stop func()) {
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	ages := make([]time.Duration, len(s.cfg.SQLOutboxes)) // a worker's databases share one series
+	unsent := make([][]registry.UnsentRows, len(ages))
 	series := metric.WithAttributes(attribute.String("db.collection.name", OutboxTable), observe.KeySource.String(s.setup().Source()))
 	for i, o := range s.cfg.SQLOutboxes {
 		gauge, _ := outgoing.AgeGauge(s.deps.Telemetry.Metrics) // its name is valid
 		running.Go(func() {
-			o.Run(ctx, s.deps.Log, s.cfg.Derive(nil).Keep, func(age time.Duration) {
+			o.Run(ctx, SQLWorker{Log: s.deps.Log, Keep: s.cfg.Derive(nil).Keep, Slots: s.cfg.Slots, Report: func(age time.Duration, rows []registry.UnsentRows) {
 				mu.Lock()
 				defer mu.Unlock()
-				ages[i] = age
+				ages[i], unsent[i] = age, rows
 				gauge.Record(ctx, slices.Max(ages).Seconds(), series)
-			})
+				s.health.UnsentRows.Store(new(slices.Concat(unsent...)))
+			}})
 		})
 	}
 	return func() {

@@ -203,6 +203,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Admission:  s.admission,
 		Peers:      s.peers.lookUp,
 
+		StoresSecrets: len(s.cfg.SQLOutboxes) > 0,
+
 		StoreMessage:     s.conns.Cosmos.Claims().StoreMessage,
 		IndexBusinessKey: s.conns.Cosmos.Claims().IndexBusinessKey,
 
