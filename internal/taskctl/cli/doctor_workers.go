@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/fleet/registry"
 )
 
-// addRegistered checks the consumer names, retry queues and send destinations that the workers of a queue or subscription have
+// addRegistered checks the consumer names, retry queues, unsent rows and send destinations that the workers of a queue or subscription have
 // registered.
 func (d *deployment) addRegistered(fleet registry.Fleet, source string) {
 	var consumers, retryQueues, destinations []string
@@ -29,6 +29,10 @@ func (d *deployment) addRegistered(fleet registry.Fleet, source string) {
 			detail := fmt.Sprintf("consumer %s is registered from the namespaces %s; as a result, a key that one has processed is a duplicate in the other", consumer, strings.Join(hosts, " and "))
 			d.warn(plain(source), plain(detail), registry.SharedClaimsRemedy)
 		}
+	}
+	for _, rows := range fleet.UnsentRows(source) {
+		problem, remedy := registry.DescribeUnsent(rows)
+		d.warn(plain(source), plain(problem), remedy)
 	}
 	for _, name := range sortedSet(destinations) {
 		d.findings = append(d.findings, sendFinding(fleet, source, name))

@@ -96,6 +96,10 @@ func (a *app) showWorkers(report registry.Report) error {
 	for _, alarm := range report.Unserved {
 		a.warn(alarm.Description)
 	}
+	for _, rows := range report.UnsentRows {
+		problem, remedy := registry.DescribeUnsent(rows)
+		a.warn(problem + ": " + remedy)
+	}
 	a.warn(report.Warnings...)
 	if len(rows) == 0 && a.Output != command.JSON {
 		fmt.Fprintln(a.Stderr, "No worker has registered in the last 30 days.")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/internal/tasks/queues"
@@ -126,6 +127,10 @@ func (b *Board) readHolds(ctx context.Context, source *queues.Source) (h Held, f
 	}
 	if w := alarms.Stalled; w != nil && strings.EqualFold(w.Source, source.Name()) {
 		found.Items = append(found.Items, "worker "+w.ID+" is stalled: "+w.Cause)
+	}
+	for _, rows := range source.Fleet.UnsentRows(source.Name()) {
+		problem, remedy := registry.DescribeUnsent(rows)
+		found.Items = append(found.Items, problem+": "+remedy)
 	}
 	c := counted(len(found.Items), false, cmp.Or(err, alarms.err))
 	found.Figure = Figure{Count: c.N, Incomplete: c.More, Problem: c.Note, AsOf: time.Now().UTC()}
