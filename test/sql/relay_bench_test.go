@@ -78,13 +78,22 @@ func TestRelay_Benchmark(t *testing.T) {
 	}
 	postgres.require(t)
 	var table measure.Table
+	measureRowBacklog(t, &table, 1)
+	measureRowBacklog(t, &table, 3)
+	measureRowMemory(t, &table)
+	must(t, measure.Settings{Limit: time.Minute}.Run(t.Context(), &table, nil, os.Stdout, os.Stderr))
+}
+
+func TestRelay_BenchmarkOfDelays(t *testing.T) {
+	if !*measureRelay {
+		t.Skip("a benchmark: add -measure")
+	}
+	postgres.require(t)
+	var table measure.Table
 	measureRowDelay(t, &table)
 	measureStepDelay(t, &table, "in the worker's process", 80)
 	measureStepDelay(t, &table, "in another process", 130)
 	measureLease(t, &table)
-	measureRowBacklog(t, &table, 1)
-	measureRowBacklog(t, &table, 3)
-	measureRowMemory(t, &table)
 	must(t, measure.Settings{Limit: time.Minute}.Run(t.Context(), &table, nil, os.Stdout, os.Stderr))
 }
 
@@ -140,7 +149,7 @@ func measureStepDelay(t *testing.T, table *measure.Table, where string, target f
 		}
 		var delays []float64
 		for i := range 101 {
-			time.Sleep(time.Second + time.Duration(i)*time.Millisecond)
+			time.Sleep(200*time.Millisecond + time.Duration(i)*time.Millisecond)
 			s.commit(s.pool, func(tx *sql.Tx) error {
 				defer time.Sleep(relaySQLLatency) // of the commit
 				return db.Start(s.Context(), tx, oneeffect.Start{Type: "book", Key: fmt.Sprint(i), Payload: i})

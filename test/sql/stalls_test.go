@@ -132,8 +132,8 @@ func TestRelay_ReportsUnsentRows(t *testing.T) {
 			})
 		}
 		exec(p.t, p.pool, "update oneeffect_outbox set created_at = created_at - 3600 where consumer <> 'recent'")
-		p.work("neighbour", func(c *oneeffect.Config) { c.Queue = "other" }).stop() // it has just tried its row
-		p.work("worker", measured)
+		p.work("neighbour", func(c *oneeffect.Config) { c.Queue, c.Consumer = "other", "other" }).stop() // it has just tried its row
+		p.work("worker", measured, func(c *oneeffect.Config) { c.Consumer = "in" })
 		if p.pass(61 * time.Second); age() < 3660 || age() > 3670 || p.unsentRows() != "typo: 0 given up, 1 without a worker" {
 			p.t.Errorf("the age is %v, and the report is %q", age(), p.unsentRows())
 		}
@@ -230,7 +230,7 @@ func explainRelay(t *testing.T, backlog int) (cost planCost) {
 		r.stop()
 		exec(t, p.pool, `insert into oneeffect_outbox (id, consumer, kind, name, task_key, message_type, idempotency_key, payload, traceparent, tracestate, created_at)
 			select md5(i::text), 'in', 'start', 'ship', i, '', '', repeat('1', 200), '', '', i / 1000 from generate_series(1, $1::int) i`, backlog)
-		for prefix, args := range map[string]string{"select exists": "'in', 1", "update % set due_at = $4": "'in', 1, 32, 30, 100", "delete % id in ($1)": "md5('1')"} {
+		for prefix, args := range map[string]string{"select exists": "'in', 1", "update % set due_at = $4": "'in', 1, 32, 30, 100", "delete % id in (%$1)": "md5('1')"} {
 			var name, text string
 			p.Must(r.pool.QueryRowContext(p.Context(), "select name from pg_prepared_statements where statement like $1", prefix+"%").Scan(&name))
 			p.Must(r.pool.QueryRowContext(p.Context(), "explain (analyze, buffers, format json) execute "+name+"("+args+")").Scan(&text))
