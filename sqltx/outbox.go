@@ -131,7 +131,8 @@ func (o *outbox) anyDue(ctx context.Context) (due bool, _ error) {
 
 // lease hides up to limit due rows from all workers until the time until, and returns them. New rows come first.
 func (o *outbox) lease(ctx context.Context, limit int, until, giveUpAt time.Time) (leased []row, err error) {
-	due := `select id from oneeffect_outbox where consumer = $1 and due_at <= $2` + replanned[o.dialect] + ` order by due_at, created_at limit $3`
+	// The subquery hides the limit. If PostgreSQL expects no more rows than that, it sorts all that are due.
+	due := `select id from oneeffect_outbox where consumer = $1 and due_at <= $2` + replanned[o.dialect] + ` order by due_at, created_at limit (select cast($3 as bigint))`
 	isDue := `id in (` + due + `)`
 	if o.dialect == PostgreSQL { // whose join would compare every row with every id, if it expects an empty table
 		isDue = `id = any (array(` + due + ` for update skip locked))`
