@@ -38,13 +38,17 @@ var validID, validPhone = regexp.MustCompile(`^[\w-]{1,64}$`), regexp.MustCompil
 func (b booking) validate() error {
 	switch {
 	case !validID.MatchString(b.ID) || !validID.MatchString(b.Patient):
-		return fmt.Errorf("%w: use 1 to 64 letters, digits, - and _ in the ids of the booking and the patient", errInvalid)
+		return fmt.Errorf("%w: the ids of the booking and the patient are %.70q and %.70q: use 1 to 64 of A-Z, a-z, 0-9, - and _", errInvalid, b.ID, b.Patient)
 	case !validPhone.MatchString(b.Phone):
-		return fmt.Errorf("%w: give a phone number such as +15550100", errInvalid)
+		return fmt.Errorf("%w: the phone number is %.40q: give one such as +15550100; a spreadsheet drops the + unless the column is formatted as text", errInvalid, b.Phone)
 	case time.Until(b.At) <= 0 || time.Until(b.At) > 365*day:
-		return fmt.Errorf("%w: give a time within the next 365 days", errInvalid)
+		return fmt.Errorf("%w: the time is %s: give one within the next 365 days", errInvalid, b.At.Format(time.RFC3339))
 	}
 	return nil
+}
+
+func (b booking) sameVisit(other booking) bool {
+	return b.Patient == other.Patient && b.Phone == other.Phone && b.At.Unix() == other.At.Unix()
 }
 
 // book stores a booking and starts its workflow, unless its id is in use. Both happen if and only if tx commits.

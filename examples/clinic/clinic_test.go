@@ -180,13 +180,36 @@ func TestImport_BooksEachIDOnceAndDiscardsTheFile(t *testing.T) {
 	})
 }
 
+func TestImport_ReportsEachRowThatItHasNotBooked(t *testing.T) {
+	runClinic(t, func(d desk) {
+		at := time.Now().Add(7 * day).Format(time.RFC3339)
+		line := func(id, patient string) string { return fmt.Sprintf("%s,%s,+15550100,%s\r\n", id, patient, at) }
+		for _, id := range []string{"same", "taken", "no-funds"} {
+			d.request("PUT /bookings/"+id, newBooking(id, "ada"), 200, booked)
+		}
+		d.Advance(time.Hour)
+		d.request("PUT /imports/i1", line("b1", "ada")+line("b2", "bob")+line("b1", "cyd"), 400, "lines 1 and 3")
+		d.request("GET /bookings/b2", "", 404, "")
+
+		d.request("PUT /imports/i1", "id,patient,phone,time\r\n"+line("same", "ada")+line("taken", "bob")+line("no-funds", "ada")+line("b2", "bob"), 200, "RUNNING")
+		d.Wait("i1")
+		d.request("GET /imports/i1", "", 200, `"notBooked":[{"line":3,"id":"taken"`)
+		d.request("GET /imports/i1", "", 200, `{"line":4,"id":"no-funds"`)
+		if n := count(d.t, d.store, "skipped_rows"); n != 2 {
+			d.t.Errorf("%d rows are reported, want 2", n)
+		}
+		d.request("GET /bookings/taken", "", 200, "ada")
+		d.request("GET /bookings/b2", "", 200, "bob")
+	})
+}
+
 func TestRoutes_RejectBadInput(t *testing.T) {
 	runClinic(t, func(d desk) {
 		d.request("PUT /bookings/b1", "{", 400, "patient")
 		d.request("PUT /bookings/b1", `{"patient":"ada","phone":"+15550100"}`, 400, "time")
 		d.request("PUT /bookings/b%20", newBooking("", "ada"), 400, "letters")
 		d.request("PUT /imports/i1", "b1,ada", 400, "id,patient,phone,time")
-		d.request("PUT /imports/i1", "b1,ada,555,2000-02-01T09:00:00Z", 400, "row 1")
+		d.request("PUT /imports/i1", "b1,ada,555,2000-02-01T09:00:00Z", 400, "line 1")
 		for _, line := range []string{"GET /bookings/b1", "DELETE /bookings/b1", "GET /imports/i1"} {
 			d.request(line, "", 404, "")
 		}

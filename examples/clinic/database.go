@@ -20,13 +20,13 @@ func openDatabase(url, file string) (database, error) {
 	driver, dialect := "pgx", sqltx.PostgreSQL
 	if url == "" {
 		driver, dialect = "sqlite", sqltx.SQLite
-		url = "file:" + file + "?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)"
+		url = "file:" + file + "?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_txlock=immediate"
 	}
 	pool, err := sql.Open(driver, url)
 	if err != nil {
 		return database{}, err
 	}
-	pool.SetMaxOpenConns(10)
+	pool.SetMaxOpenConns(10) // more than the worker's 8 slots
 	pool.SetMaxIdleConns(10)
 	return database{pool, dialect}, nil
 }
@@ -46,6 +46,13 @@ create table if not exists imports (
     id     text primary key,
     digest text not null,
     file   text not null -- emptied when its rows are booked
+);
+create table if not exists skipped_rows (
+    import_id text not null,
+    line      bigint not null,
+    booking   text not null,
+    reason    text not null,
+    primary key (import_id, line)
 );`
 
 // createTables stands in for migrations. Those would contain schema, and the text of c.db.Schema().

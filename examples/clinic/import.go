@@ -4,17 +4,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
-	"encoding/csv"
 	"fmt"
-	"strings"
-	"time"
 
 	"oneeffect"
 	"oneeffect/sqltx"
 )
 
-// A round of a workflow has at most 200 steps.
-const rowsPerStep, maxRows = 100, 10_000
+const rowsPerStep = maxRows / 100 // a round of a workflow has at most 200 steps
 
 type (
 	upload struct {
@@ -25,26 +21,13 @@ type (
 		Done int `json:"done"`
 		Rows int `json:"rows"`
 	}
+	// skippedRow is a row that an import has not booked.
+	skippedRow struct {
+		Line   int    `json:"line"`
+		ID     string `json:"id"`
+		Reason string `json:"reason"`
+	}
 )
-
-// parseFile reads lines of the form id,patient,phone,time.
-func parseFile(file string) ([]booking, error) {
-	file = strings.NewReplacer("\ufeff", "", "\r", "\n").Replace(file) // a spreadsheet's byte order mark and line ends
-	reader := csv.NewReader(strings.NewReader(file))
-	reader.FieldsPerRecord, reader.TrimLeadingSpace = 4, true
-	records, err := reader.ReadAll()
-	if err != nil || len(records) == 0 || len(records) > maxRows {
-		return nil, fmt.Errorf("%w: send 1 to %d lines of the form id,patient,phone,time, in UTF-8 and without a header", errInvalid, maxRows)
-	}
-	rows := make([]booking, len(records))
-	for i, r := range records {
-		rows[i] = booking{ID: r[0], Patient: r[1], Phone: r[2]}
-		if rows[i].At, err = time.Parse(time.RFC3339, r[3]); err != nil {
-			return nil, fmt.Errorf("row %d: %w: give a time such as 2030-01-31T09:00:00Z", i+1, errInvalid)
-		}
-	}
-	return rows, nil
-}
 
 // startImport stores a valid file and starts its import. The task gets only the id, because the file has personal data.
 func (c *clinic) startImport(ctx context.Context, id, file string) error {
@@ -52,10 +35,8 @@ func (c *clinic) startImport(ctx context.Context, id, file string) error {
 	if err != nil {
 		return err
 	}
-	for i, b := range rows {
-		if err := b.validate(); err != nil {
-			return fmt.Errorf("row %d: %w", i+1, err)
-		}
+	if err := validateRows(rows); err != nil {
+		return err
 	}
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(file)))
 	return c.inTransaction(ctx, func(tx *sql.Tx) error {
@@ -74,8 +55,7 @@ func (c *clinic) startImport(ctx context.Context, id, file string) error {
 	})
 }
 
-// importFile books a hundred rows in each step, and skips a row whose id is in use. After a crash it continues at the
-// first step that has not committed.
+// importFile books a hundred rows in each step. After a crash it continues at the first step that has not committed.
 func (c *clinic) importFile(wf *oneeffect.Workflow[upload]) (struct{}, error) {
 	for from, total := 0, wf.Payload.Rows; from < total; from += rowsPerStep {
 		to := min(from+rowsPerStep, total)
@@ -102,10 +82,43 @@ func (c *clinic) bookRows(ctx context.Context, tx *sql.Tx, id string, from, to i
 	if err != nil {
 		return oneeffect.Permanent(err)
 	}
-	for _, b := range rows[from:to] {
-		if err := c.book(ctx, tx, b); err != nil {
+	for _, r := range rows[from:to] {
+		if err := c.bookRow(ctx, tx, id, r); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// bookRow books a row of an import, or records why it cannot.
+func (c *clinic) bookRow(ctx context.Context, tx *sql.Tx, id string, r row) error {
+	if err := c.book(ctx, tx, r.booking); err != nil {
+		return err
+	}
+	stored, err := readBooking(ctx, tx, r.ID)
+	if err != nil || stored.sameVisit(r.booking) && stored.State == booked {
+		return err
+	}
+	reason := "this id was used for another booking: choose a new one"
+	if stored.sameVisit(r.booking) {
+		reason = "this booking is " + stored.State + ": to book it again, choose a new id"
+	}
+	_, err = tx.ExecContext(ctx, `insert into skipped_rows values ($1, $2, $3, $4)`, id, r.line, r.ID, reason)
+	return err
+}
+
+func (c *clinic) skippedRows(ctx context.Context, id string) (skipped []skippedRow, err error) {
+	rows, err := c.pool.QueryContext(ctx, `select line, booking, reason from skipped_rows where import_id = $1 order by line`, id)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var r skippedRow
+		if err := rows.Scan(&r.Line, &r.ID, &r.Reason); err != nil {
+			return nil, err
+		}
+		skipped = append(skipped, r)
+	}
+	return skipped, rows.Err()
 }

@@ -14,7 +14,8 @@
 //	curl http://127.0.0.1:8090/imports/i1
 //	curl -X DELETE http://127.0.0.1:8090/patients/ada
 //
-// TIME has the form 2030-01-31T09:00:00Z. Every request may be repeated. CLINIC_ADDRESS changes the address.
+// TIME has the form 2030-01-31T09:00:00Z. An import's file is CSV with the columns id, patient, phone and time, and its
+// state lists the rows that were not booked. Every request may be repeated. CLINIC_ADDRESS changes the address.
 package main
 
 import (
@@ -31,6 +32,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"oneeffect"
+	"oneeffect/sqltx"
 )
 
 func main() {
@@ -55,6 +57,9 @@ func run() error {
 		return err
 	}
 	defer store.pool.Close()
+	if store.dialect == sqltx.SQLite {
+		log.Print("DATABASE_URL is not set, so the bookings are in the SQLite file clinic.db, which other machines do not see: set it to use PostgreSQL")
+	}
 
 	worker := oneeffect.NewWorker(consumeClinic(cfg))
 	c := newClinic(worker, store, urls)

@@ -14,8 +14,9 @@ import (
 )
 
 type importStatus struct {
-	Status   oneeffect.Status `json:"status"`
-	Progress json.RawMessage  `json:"progress,omitempty"`
+	Status    oneeffect.Status `json:"status"`
+	Progress  json.RawMessage  `json:"progress,omitempty"`
+	NotBooked []skippedRow     `json:"notBooked,omitempty"`
 }
 
 // routes serves the clinic's staff. In production, authenticate them.
@@ -43,7 +44,7 @@ func (c *clinic) putBooking(r *http.Request, id string) (booking, error) {
 		return b, err
 	}
 	stored, err := c.getBooking(r, id)
-	if err == nil && (stored.Patient != b.Patient || stored.Phone != b.Phone || stored.At.Unix() != b.At.Unix()) {
+	if err == nil && !stored.sameVisit(b) {
 		err = fmt.Errorf("%w: this id was used for another booking: choose a new one", errConflict)
 	}
 	return stored, err
@@ -81,13 +82,16 @@ func (c *clinic) getImport(r *http.Request, id string) (importStatus, error) {
 		return importStatus{}, err
 	}
 	info, err := c.worker.Get(r.Context(), oneeffect.Ref{MessageType: "import", Key: id})
-	switch {
-	case !errors.Is(err, oneeffect.ErrTaskNotFound):
-		return importStatus{Status: info.Status, Progress: info.Progress}, err
-	case finished:
-		return importStatus{Status: oneeffect.StatusCompleted}, nil
+	switch notFound := errors.Is(err, oneeffect.ErrTaskNotFound); {
+	case notFound && finished:
+		info.Status = oneeffect.StatusCompleted
+	case notFound:
+		info.Status = oneeffect.StatusRunning
+	case err != nil:
+		return importStatus{}, err
 	}
-	return importStatus{Status: oneeffect.StatusRunning}, nil
+	skipped, err := c.skippedRows(r.Context(), id) // after the status, so that a completed import has all of them
+	return importStatus{Status: info.Status, Progress: info.Progress, NotBooked: skipped}, err
 }
 
 func (c *clinic) deletePatient(r *http.Request, id string) (struct{}, error) {

@@ -42,7 +42,7 @@ type (
 // visit reads the booking's row, does the one thing that is due, and starts again. The signal is only a hint to read
 // the row, so it does no harm if it is early, late or repeated.
 func (c *clinic) visit(wf *oneeffect.Workflow[visit]) (string, error) {
-	row, err := sqltx.RunStep(wf, c.db, "read", readStatus)
+	row, err := sqltx.RunStep(wf, c.db, "read", closeAndRead)
 	switch {
 	case err != nil:
 	case row.State == cancelling:
@@ -64,9 +64,9 @@ func (c *clinic) visit(wf *oneeffect.Workflow[visit]) (string, error) {
 	return "", wf.Continue(wf.Payload)
 }
 
-// readStatus first closes a booking whose time has come. So a cancellation either precedes that and is refunded, or
-// finds the booking over.
-func readStatus(ctx context.Context, tx *sql.Tx, t oneeffect.Task[visit]) (status, error) {
+// closeAndRead first closes a booking whose time has come. So a cancellation either precedes that and is refunded, or
+// finds the booking over. A step that only reads would be oneeffect.ReadOnly instead.
+func closeAndRead(ctx context.Context, tx *sql.Tx, t oneeffect.Task[visit]) (status, error) {
 	_, err := tx.ExecContext(ctx, `update bookings set state = $1 where id = $2 and state = $3 and visit_at <= $4`,
 		over, t.Payload.Booking, booked, time.Now().Unix())
 	if err != nil {
