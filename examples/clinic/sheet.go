@@ -95,12 +95,15 @@ func parseRow(cells, header []string) (booking, error) {
 	for i, cell := range cells[:min(len(cells), len(header))] {
 		value[header[i]] = cell
 	}
-	if len(cells) > len(header) || slices.ContainsFunc(columns, func(name string) bool { return value[name] == "" }) {
-		return booking{}, fmt.Errorf("%w: give one value for each of id,patient,phone,time, separated by commas, semicolons or tabs", errInvalid)
+	if len(cells) > len(header) {
+		return booking{}, fmt.Errorf("%w: it has %d cells: delete the others, or name every column in a header", errInvalid, len(cells))
+	}
+	if i := slices.IndexFunc(columns, func(name string) bool { return value[name] == "" }); i >= 0 {
+		return booking{}, fmt.Errorf("%w: it has no %s: give id,patient,phone,time, separated by commas, semicolons or tabs", errInvalid, columns[i])
 	}
 	at, err := time.Parse(time.RFC3339, strings.Replace(value["time"], " ", "T", 1))
 	if err != nil { // a spreadsheet's own form has no zone, and may swap the day and the month
-		return booking{}, fmt.Errorf("%w: the time is %.40q: format its column as text, and give a time with a zone, such as 2030-01-31T09:00:00Z", errInvalid, value["time"])
+		return booking{}, fmt.Errorf("%w: the time is %.40q: format its column as text, and give a time with a zone, such as 2030-01-31T09:00:00Z or 2030-01-31T10:00:00+01:00", errInvalid, value["time"])
 	}
 	return booking{ID: value["id"], Patient: value["patient"], Phone: value["phone"], At: at}, nil
 }

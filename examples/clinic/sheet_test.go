@@ -38,7 +38,8 @@ func TestParseFile_NamesTheCause(t *testing.T) {
 		"Visits in May\n" + good:              "title",
 		"\xff\xfeb\x001\x00":                  "UTF-8",
 		good + `b2,"bob`:                      "quotes",
-		good + "b2,bob,," + at:                "line 2",
+		good + "b2,bob,," + at:                "no phone",
+		"b2,bob,x,+15550100," + at:            "5 cells",
 		good + "b2,bob,+15550100,1/2/30 9:00": "1/2/30 9:00",
 		good + "b2,bob,1.55501E+07," + at:     "1.55501E+07",
 	} {
