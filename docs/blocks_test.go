@@ -22,13 +22,14 @@ var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/reference/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
 	"console": {"docs/reference/taskctl.md": {"internal/taskctl/cli/examples_test.go", "```console"}, "docs/orchestrator/operating.md": {"internal/taskctl/cli/examples_test.go", "docs/orchestrator/operating.md"}},
 	"kusto":   {"docs/reference/tracing.md": {"infra/check/contract_test.go", "kusto"}},
+	"sql":     {"docs/database.md": {"test/sql/guide_test.go", "```sql"}},
 	"js":      {"docs/reference/console-api.md": {"test/e2e/hosted_test.go", `manualBlock("console-api.md", "js")`}},
 	"nginx":   {"docs/reference/console.md": {"test/e2e/hosted_test.go", `manualBlock("console.md", "nginx")`}},
 }
 
 func TestBlocks_AreValidInTheirLanguage(t *testing.T) {
 	var code strings.Builder
-	code.WriteString(withoutLayout(clinicCode(t)))
+	code.WriteString(withoutLayout(sqlCode(t)))
 	eachGoFile(t, func(name string) error {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		code.WriteString(withoutLayout(string(text)))

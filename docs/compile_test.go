@@ -29,7 +29,7 @@ func TestGuide_GoBlocksCompileTogether(t *testing.T) {
 		project.WriteString(text)
 		add(path.Base(name), text)
 	}
-	project.WriteString(clinicCode(t)) // its own tests compile it
+	project.WriteString(sqlCode(t)) // their own tests compile it
 	for name, p := range guidePages(t) {
 		for i, b := range p.blocks() {
 			if b.language == "go" && !strings.Contains(project.String(), b.text) {
@@ -42,14 +42,15 @@ func TestGuide_GoBlocksCompileTogether(t *testing.T) {
 	}
 }
 
-// clinicCode returns the Go files of examples/clinic, which is a module of its own.
-func clinicCode(t *testing.T) string {
+// sqlCode returns the code of the guide that is in other modules, which have the SQL drivers.
+func sqlCode(t *testing.T) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(root, "examples", "clinic", "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var code strings.Builder
+	code.WriteString(billInputs{t: t}.text("test/sql/guide_test.go"))
 	for _, name := range files {
 		code.WriteString(billInputs{t: t}.text("examples/clinic/" + filepath.Base(name)))
 	}
