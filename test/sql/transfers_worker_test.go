@@ -26,25 +26,22 @@ const (
 	closedAccount   = 0 // rejects the credit of a remittance
 )
 
+// TestMain runs a worker instead of the tests, if the variable for its database is set.
 func TestMain(m *testing.M) {
-	source := os.Getenv(transfersVariable)
-	if source == "" {
-		os.Exit(m.Run())
+	for variable, worker := range map[string]workerMain{transfersVariable: runTransferWorker, backlogVariable: runBacklogWorker} {
+		if source := os.Getenv(variable); source != "" {
+			if err := worker.run(source); err != nil {
+				log.Fatal(err)
+			}
+			return
+		}
 	}
-	if err := runTransferWorker(source); err != nil {
-		log.Fatal(err)
-	}
+	os.Exit(m.Run())
 }
 
-// transfer is the payload of the handler "move", which is one transaction, and of the workflow "remit".
-type transfer struct {
-	ID               string
-	From, To, Amount int
-}
+type workerMain func(ctx context.Context, cfg oneeffect.Config, source string) error
 
-type transferTask = oneeffect.Task[transfer]
-
-func runTransferWorker(source string) error {
+func (worker workerMain) run(source string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	go func() { // the pipe closes when the test exits, for any reason
@@ -55,6 +52,18 @@ func runTransferWorker(source string) error {
 	if err != nil {
 		return err
 	}
+	return worker(ctx, cfg, source)
+}
+
+// transfer is the payload of the handler "move", which is one transaction, and of the workflow "remit".
+type transfer struct {
+	ID               string
+	From, To, Amount int
+}
+
+type transferTask = oneeffect.Task[transfer]
+
+func runTransferWorker(ctx context.Context, cfg oneeffect.Config, source string) error {
 	pool, err := sql.Open(postgres.driver, source)
 	if err != nil {
 		return err

@@ -136,6 +136,7 @@ type Database struct {
 	formatAbsent   atomic.Bool                      // see CheckFormatIfAny
 	labelIndexSeen atomic.Pointer[time.Time]        // see requireLabelIndex
 	lastScopes     atomic.Pointer[[]registry.Scope] // see Finder.LastScopes
+	scopeReads     *sharedRead[[]registry.Scope]    // see Finder.Scopes
 
 	mu           sync.Mutex // guards the rest; never held over I/O
 	current      connections
@@ -163,7 +164,7 @@ func Open(o Options) (*Database, error) {
 			o.Throttled()
 		}
 	}
-	d.transfers = make(chan struct{}, maxValueTransfers)
+	d.transfers, d.scopeReads = make(chan struct{}, maxValueTransfers), newSharedRead[[]registry.Scope]()
 	errs := o.check()
 	if o.Key != "" {
 		_, err := azcosmos.NewKeyCredential(o.Key)

@@ -27,13 +27,16 @@ func (f Finder) scopeList() *listItem[registry.Scope] {
 }
 
 // Scopes returns the scopes that workers of existing queues have recorded, in one point read. A scope has what is
-// needed to derive a claim id or receipt key from a business key.
+// needed to derive a claim id or receipt key from a business key. Every start reads them, so concurrent calls share a read.
 func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
-	list, err := f.scopeList().read(ctx)
-	if err == nil {
-		f.d.lastScopes.Store(new(slices.Clone(list.entries)))
-	}
-	return list.entries, err
+	scopes, err := f.d.scopeReads.do(ctx, func(ctx context.Context) ([]registry.Scope, error) {
+		list, err := f.scopeList().read(ctx)
+		if err == nil {
+			f.d.lastScopes.Store(new(list.entries))
+		}
+		return list.entries, err
+	})
+	return slices.Clone(scopes), err
 }
 
 // LastScopes returns what Scopes returned last for this Database, or nil. The caller must not change the result.

@@ -25,8 +25,7 @@ const sessionsKept = 1024
 type sessions struct {
 	mu     sync.Mutex
 	tokens map[string]string
-	oldest [sessionsKept]string // the keys of the map tokens, in a ring buffer, so that the oldest can be evicted
-	next   int
+	oldest []string // the keys of the map tokens, the oldest first, so that it can be evicted
 }
 
 func (s *sessions) of(id string) string {
@@ -62,9 +61,11 @@ func (s *sessions) advance(id, sent, token string) {
 		s.tokens = make(map[string]string)
 	}
 	if _, known := s.tokens[id]; !known {
-		delete(s.tokens, s.oldest[s.next])
-		s.oldest[s.next] = id
-		s.next = (s.next + 1) % sessionsKept
+		if len(s.oldest) == sessionsKept {
+			delete(s.tokens, s.oldest[0])
+			s.oldest = s.oldest[1:]
+		}
+		s.oldest = append(s.oldest, id)
 	}
 	s.tokens[id] = token
 }

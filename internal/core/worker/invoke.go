@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"runtime"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/observe"
@@ -156,7 +156,7 @@ func (a *attempt) finishes(ctx context.Context, f func()) bool {
 	done := make(chan struct{})
 	a.calls.Go(func() {
 		defer close(done)
-		growStack()
+		concurrency.GrowStack()
 		f()
 	})
 	select {
@@ -170,15 +170,6 @@ func (a *attempt) finishes(ctx context.Context, f func()) bool {
 	case <-time.After(a.CleanupTimeout):
 		return false
 	}
-}
-
-// growStack grows a new goroutine's stack to the 16 KB that an HTTP request needs. Growing a stack takes longer
-// the more frames it has, so growing it once at the start is cheaper than twice inside net/http.
-//
-//go:noinline
-func growStack() {
-	var frame [8 << 10]byte
-	runtime.KeepAlive(&frame)
 }
 
 // abandon logs that a cancelled handler has not returned, and reports the outcome of its call as unknown.

@@ -75,5 +75,5 @@ func (l *locator) readClaims(ctx context.Context, addresses []Found, reads ...fu
 			return err
 		})
 	}
-	return concurrency.ForEach(len(reads), len(reads), func(i int) error { return reads[i]() })
+	return concurrency.All(reads...)
 }
