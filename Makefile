@@ -87,7 +87,7 @@ test-sql: ## test package sqltx and examples/clinic on SQLite, and on PostgreSQL
 	cd examples/clinic && TEST_DATABASE_URL= $(GO_TEST) -timeout=10m ./...
 	cd examples/clinic && if [ -n "$$TEST_DATABASE_URL" ]; then $(GO_TEST) -count=1 -timeout=10m ./...; fi
 
-transfers: ## move money in PostgreSQL through kills, pauses, cut connections and database restarts (SEED=1)
+transfers: ## move money in PostgreSQL through kills, pauses, cut connections, database restarts and switchovers, also behind PgBouncer (SEED=1)
 	cd test/sql && $(GO_TEST) -count=1 -timeout=20m -run='^TestTransfers_' -transfers -transfers-seed=$(or $(SEED),1)
 
 test-short: ## run the quick tests

@@ -38,16 +38,19 @@ type trap struct {
 
 // commitProxy forwards PostgreSQL's protocol, without TLS, from a loopback port to a cluster.
 type commitProxy struct {
-	server  *url.URL
-	address string
-	trap    atomic.Pointer[trap]
-	refused atomic.Int32 // connections that the server did not accept
+	server   atomic.Pointer[url.URL] // gets the new connections, like a name in DNS
+	address  string
+	trap     atomic.Pointer[trap]
+	refused  atomic.Int32 // connections that the server did not accept
+	clients  sync.Map     // has the names of those that have connected to a server
+	readOnly atomic.Int32 // statements that a standby has rejected
 }
 
 func startProxy(t *testing.T, server *url.URL) *commitProxy {
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	must(t, err)
-	p := &commitProxy{server: server, address: listener.Addr().String()}
+	p := &commitProxy{address: listener.Addr().String()}
+	p.server.Store(server)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		for {
@@ -67,7 +70,7 @@ func startProxy(t *testing.T, server *url.URL) *commitProxy {
 
 // source returns the data source name for a client.
 func (p *commitProxy) source(client string) string {
-	through := *p.server
+	through := *p.server.Load()
 	through.Host = p.address
 	through.RawQuery += "&application_name=" + client
 	return through.String()
@@ -96,7 +99,7 @@ func (tr *trap) hold(ctx context.Context, client string) bool {
 
 func (p *commitProxy) serve(ctx context.Context, client net.Conn) {
 	defer client.Close()
-	server, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.server.Host)
+	server, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.server.Load().Host)
 	if err != nil {
 		p.refused.Add(1)
 		return
@@ -115,6 +118,7 @@ func (p *commitProxy) serve(ctx context.Context, client net.Conn) {
 	var startup pgproto3.StartupMessage
 	_ = startup.Decode(first[4:]) // fails for a request to cancel a statement, which has no name
 	name := startup.Parameters["application_name"]
+	p.clients.Store(name, nil)
 	if _, err := server.Write(first); err != nil {
 		return
 	}
@@ -126,7 +130,10 @@ func (p *commitProxy) serve(ctx context.Context, client net.Conn) {
 	responses.Go(func() {
 		defer closeBoth()
 		copyFrames(client, server, func(frame []byte) bool {
-			const idleInTransactionTimeout = "C25P03\x00"
+			const idleInTransactionTimeout, readOnlyTransaction = "C25P03\x00", "C25006\x00"
+			if frame[0] == 'E' && bytes.Contains(frame, []byte(readOnlyTransaction)) {
+				p.readOnly.Add(1)
+			}
 			if tr := holding.Load(); tr != nil && frame[0] == 'E' && bytes.Contains(frame, []byte(idleInTransactionTimeout)) {
 				tr.timedOut.Store(true)
 			}

@@ -29,14 +29,15 @@ const (
 	accountCount     = 8
 )
 
-// transferSite is the emulators, a PostgreSQL cluster behind a proxy, an API server and three worker processes.
+// transferSite is the emulators, a PostgreSQL primary and its standby behind a proxy, an API server and three worker processes.
 type transferSite struct {
 	*fixture.Fixture
 	t       *testing.T
 	random  *rand.Rand
-	cluster *cluster
+	primary *cluster
+	standby *cluster
 	proxy   *commitProxy
-	direct  *sql.DB // bypasses the proxy
+	direct  *sql.DB // leads to the primary, past the proxy and PgBouncer
 
 	api     *oneeffect.Worker // never runs
 	apiPool *sql.DB
@@ -49,13 +50,18 @@ type transferSite struct {
 	orders []order // every order so far, committed or not
 }
 
-func startTransferSite(t *testing.T, seed uint64) *transferSite {
-	s := &transferSite{t: t, random: rand.New(rand.NewPCG(seed, 0)), cluster: startCluster(t), workers: map[string]*osexec.Cmd{}}
+func startTransferSite(t *testing.T, seed uint64, withPgBouncer bool) *transferSite {
+	s := &transferSite{t: t, random: rand.New(rand.NewPCG(seed, 0)), primary: startCluster(t), workers: map[string]*osexec.Cmd{}}
+	s.standby = s.primary.startStandby()
+	if withPgBouncer {
+		s.primary.addPgBouncer()
+		s.standby.addPgBouncer()
+	}
 	// A paused worker still receives messages, so they need more deliveries than usual.
 	queues := []broker.QueueConfig{{Name: transferQueue, LockDuration: transferLease, MaxDelivery: 100}}
 	s.Fixture = fixture.New(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: broker.Config{Queues: queues}}})
-	s.proxy = startProxy(t, s.cluster.url)
-	s.direct, s.apiPool = postgres.connect(t, s.cluster.url.String()), postgres.connect(t, s.proxy.source("api"))
+	s.proxy = startProxy(t, s.primary.clientURL())
+	s.direct, s.apiPool = postgres.connect(t, s.primary.url.String()), postgres.connect(t, s.proxy.source("api"))
 
 	cfg := oneeffect.Config{
 		ID: "api", Queue: transferQueue, Format: oneeffect.FormatJSON, Key: ".messageId",
@@ -124,7 +130,7 @@ func (s *transferSite) pauseWorker(id string) {
 	}
 }
 
-// dropIdleConnections keeps the test's own pools from using a connection to a server that has stopped.
+// dropIdleConnections keeps the test's own pools from using a connection to a server that has stopped or is a standby.
 func (s *transferSite) dropIdleConnections() {
 	for _, pool := range []*sql.DB{s.direct, s.apiPool} {
 		pool.SetMaxIdleConns(0)

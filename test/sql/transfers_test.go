@@ -3,6 +3,7 @@
 package sql_test
 
 import (
+	"database/sql"
 	"flag"
 	"fmt"
 	"slices"
@@ -26,7 +27,12 @@ func TestTransfers_FaultsLeaveEveryBalanceExact(t *testing.T) {
 	if !*runTransfers {
 		t.Skip("starts real processes: run make transfers")
 	}
-	s := startTransferSite(t, *transferSeed)
+	t.Run("direct", func(t *testing.T) { testTransfers(t, false) })
+	t.Run("PgBouncer", func(t *testing.T) { testTransfers(t, true) })
+}
+
+func testTransfers(t *testing.T, withPgBouncer bool) {
+	s := startTransferSite(t, *transferSeed, withPgBouncer)
 	// The message of a task that has finished is delivered again.
 	s.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "complete"}, Do: "lose-lock", Probability: 0.2, Seed: *transferSeed})
 	plan := s.planStrikes()
@@ -78,12 +84,18 @@ func (s *transferSite) newOrder(handler string, toClosed, committed bool) order 
 func (s *transferSite) submit(o order, entry string, commit bool) error {
 	tx, err := s.apiPool.BeginTx(s.Context(), nil)
 	s.Must(err)
-	s.Must(addToLedger(s.Context(), tx, o.ID+entry))
-	s.Must(s.apiDB.Start(s.Context(), tx, oneeffect.Start{Type: o.handler, Key: o.ID, Payload: o.transfer}))
+	s.Must(s.store(tx, o, entry))
 	if commit {
 		return tx.Commit()
 	}
 	return tx.Rollback()
+}
+
+func (s *transferSite) store(tx *sql.Tx, o order, entry string) error {
+	if err := addToLedger(s.Context(), tx, o.ID+entry); err != nil {
+		return err
+	}
+	return s.apiDB.Start(s.Context(), tx, oneeffect.Start{Type: o.handler, Key: o.ID, Payload: o.transfer})
 }
 
 // placeOrders adds the traffic that the next fault meets by chance. One order rolls back. The newest is started twice,
@@ -116,14 +128,16 @@ type strike struct {
 	at    moment
 }
 
-// planStrikes cuts and kills at every end of a transaction. Pauses and restarts are slow, so each moment gets one.
+// planStrikes cuts and kills at every end of a transaction. The other faults are slow, so each moment gets one.
 func (s *transferSite) planStrikes() (plan []strike) {
 	entries := []string{"/give", "/debit", "/credit", "/refund"}
 	for _, at := range []moment{beforeCommit, afterCommit} {
 		for _, entry := range entries {
 			plan = append(plan, strike{s.cut, entry, at}, strike{s.kill, entry, at})
 		}
-		plan = append(plan, strike{s.pause, entries[s.random.IntN(len(entries))], at}, strike{s.restart, entries[s.random.IntN(len(entries))], at})
+		for _, slow := range []func(order, string, *trap){s.pause, s.restart, s.switchOver} {
+			plan = append(plan, strike{slow, entries[s.random.IntN(len(entries))], at})
+		}
 	}
 	// The credit is in doubt and then rejected. The refund must follow without an operator.
 	plan = append(plan, strike{s.cut, "/credit", beforeRollback}, strike{s.kill, "/credit", beforeRollback}, strike{s.pause, "/credit", beforeRollback})
@@ -177,11 +191,37 @@ func (s *transferSite) pause(o order, worker string, held *trap) {
 // restart crashes the database, which recovers from its log. It stays down while the workers try to connect.
 func (s *transferSite) restart(_ order, _ string, held *trap) {
 	refused := s.proxy.refused.Load()
-	s.cluster.control("stop --mode=immediate")
+	s.primary.stop("immediate")
 	held.forward <- false
 	s.await("the workers have met the outage", func() bool { return s.proxy.refused.Load() >= refused+40 })
-	s.cluster.control("start")
+	s.primary.start()
 	s.dropIdleConnections()
+}
+
+// switchOver promotes the standby. The old primary returns as a standby before the address moves, so the workers
+// connect to a server that responds to pings and rejects writes. They must leave it by themselves.
+func (s *transferSite) switchOver(o order, _ string, held *trap) {
+	s.await("the standby follows", func() bool {
+		return queryInt(s.t, s.direct, "select count(*) from pg_stat_replication where state = 'streaming'") == 1
+	})
+	rejected := s.proxy.readOnly.Load()
+	s.primary.stop("fast") // which waits until the standby has every commit
+	s.standby.run("postgres_ctl promote")
+	s.primary, s.standby = s.standby, s.primary
+	s.proxy.clients.Clear()
+	s.standby.follow(s.primary)
+	s.direct = postgres.connect(s.t, s.primary.url.String())
+	held.forward <- false
+	stored := s.newOrder("move", false, true) // a row that only a relay on the new primary can send
+	commitTo(s.t, s.direct, func(tx *sql.Tx) error { return s.store(tx, stored, "/order") })
+	for id := range s.workers {
+		s.await(id+" has connected to the standby", func() bool { _, ok := s.proxy.clients.Load(id); return ok })
+	}
+	s.await("the standby has rejected a write", func() bool { return s.proxy.readOnly.Load() > rejected })
+	s.proxy.server.Store(s.primary.clientURL())
+	s.dropIdleConnections()
+	s.awaitEnd(o)
+	s.awaitEnd(stored)
 }
 
 // checkBalances compares each account with a sum over the orders, which uses nothing that a worker has written.
