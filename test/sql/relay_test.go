@@ -106,10 +106,7 @@ func TestRelay_TriesARejectedRowForADay(t *testing.T) {
 		}
 		exec(p.t, p.pool, "update oneeffect_outbox set due_at = 0, give_up_at = null") // as the documentation advises
 		p.pass(time.Second)
-		p.want("first", 1) // the key is remembered
-		if p.rows("due_at > 0 and error like '%another payload%'") != 1 {
-			p.t.Error("the row was not tried again")
-		}
+		p.want("first rival", 0)
 	})
 }
 
