@@ -127,8 +127,10 @@ func definedFlags(t *testing.T) map[string]bool {
 		return nil
 	}
 	eachGoFile(t, read)
-	if err := read("test/e2e/picture_test.go"); err != nil { // this file is in a separate module, which eachGoFile skips
-		t.Fatal(err)
+	for _, name := range []string{"test/e2e/picture_test.go", "test/sql/backlog_bench_test.go"} { // eachGoFile skips their modules
+		if err := read(name); err != nil {
+			t.Fatal(err)
+		}
 	}
 	allFlags = defined
 	return defined

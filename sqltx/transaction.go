@@ -41,7 +41,7 @@ var (
 
 const (
 	whyEnded = "the step's function has ended its transaction with Commit, Rollback or a statement, so some of its writes may be committed: make it return an error instead"
-	waysOut  = "check the database, and then resolve the step if its writes are there, or else replay it with --assert-nothing-applied --new-key"
+	waysOut  = "check the database, and then resolve the step if its writes are there, or else replay it with --assert-not-applied --new-key"
 )
 
 // runOnce runs fn in a transaction with the step's receipt, or returns the result of the attempt that has done so.
