@@ -102,7 +102,7 @@ var promiseMutants = []promiseMutant{
 	{mutant{
 		invariants: only + "MESSAGES", description: "a task that waits for its previous handler is resent", file: "core/claim/examine.go",
 		original: `age < parkedSilence`, replacement: `false`,
-	}, "mixed-versions,orchestrator"},
+	}, "late-rollback"},
 	{mutant{
 		invariants: only + "IDLE", description: "a workflow stays idle after its timer is overdue", file: "orchestrator/extend.go",
 		original: `until.Add(r.ReconcileAge)`, replacement: `until.Add(2 * r.ReconcileAge)`,
