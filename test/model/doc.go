@@ -222,7 +222,8 @@
 //   - Either write of an erase may come at any time. It keeps the effect, no call follows it, and no step restores
 //     data (claim/C35).
 //
-// Every claim of the search is also restored (claim/C49), and meets a worker that has its handler as a previous one (claim/C55).
+// Every claim of the search is also restored (claim/C49), meets a worker that has its handler as a previous one (claim/C55),
+// and is given a secret, which only an erase may remove (claim/C60).
 //
 // A second pass starts from the claims that release 0.4.0 may have stored: the run that Claim.NextRepair names has started
 // with any payload. The invariants still hold, except that such a run may read a signal that was meant for the repair.

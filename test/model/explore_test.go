@@ -111,6 +111,7 @@ const (
 	signalRefused
 	signalMisdirected
 	erasedDataStored
+	secretChanged
 	queuedWithoutSend
 	startWithoutClaim
 	startRefused
@@ -133,6 +134,7 @@ var violations = [...]string{
 	"a claim is taken over during its lease", "a lease outlasts its holder's last write",
 	"a discard changes what happens to a task", "a call has another payload than the recorded repair",
 	"a task that can still run rejects a signal", "a signal reaches another payload than it was sent for", "an erased claim has data",
+	"a claim's secret is missing or replaced",
 	"a queued claim has no message", "a start succeeds without a claim for its payload", "a start fails without a cause",
 	"a claim outlasts a value that it refers to",
 }

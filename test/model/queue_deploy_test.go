@@ -17,6 +17,7 @@ func (m *queueModel) checkClaimOnce(s queueState) {
 		m.checked[int(s.claim)] = true
 		m.restore(s)
 		m.deployPrevious(s)
+		m.keepSecret(s)
 	}
 }
 

@@ -130,6 +130,8 @@ var queueMutants = []struct {
 		}
 	}), noClaim, calledAfterCancel},
 	{"an erase drops the effect with the journal", erasing(func(old, next *claim.Claim) { next.Failure = old.Failure }), noClaim, effectDenied},
+	{"an erase leaves the secret", erasing(func(old, next *claim.Claim) { next.Secret = old.Secret }), noClaim, erasedDataStored},
+	{"an acquisition replaces the secret", misreading(func(c *claim.Claim, _ *claim.Request) { c.Secret = "" }), noClaim, secretChanged},
 	{"an erase leaves the signals", erasing(func(old, next *claim.Claim) { next.Signals = old.Signals }), noClaim, erasedDataStored},
 
 	{"a discard stops a failed task", misreading(func(c *claim.Claim, req *claim.Request) {

@@ -192,6 +192,8 @@ type vendorRequest struct {
 	Item  int    `json:"item,omitzero"`
 	Rev   int    `json:"rev,omitzero"`  // how often the payload was repaired
 	Name  string `json:"name,omitzero"` // the step's name; set only by a workflow's step or a compensation
+
+	Secret string `json:"secret,omitzero"` // set only by callInTransaction
 }
 
 type vendorResult struct {

@@ -31,6 +31,7 @@ type document struct {
 	Owner       string                                `json:"owner"`
 	Lease       int64                                 `json:"leaseSeconds"`
 	Handler     string                                `json:"handler"`
+	Secret      string                                `json:"secret"`
 	Keyed       bool                                  `json:"keyed"`
 	Fingerprint string                                `json:"fingerprint"`
 	Progress    string                                `json:"progress"`
