@@ -91,6 +91,7 @@ func TestConnections_ReplaceBusyConnections(t *testing.T) {
 			}
 		}
 		for second := range 120 {
+			synctest.Wait() // a request at the very moment of a retirement would dial in both generations
 			if post("1s"); second%40 == 0 {
 				slow.Go(func() { post("80s") }) // outlasts its generation before the headers, and in the body
 				synctest.Wait()
