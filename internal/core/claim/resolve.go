@@ -104,6 +104,8 @@ func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Clai
 		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
 	case current.Children.Open > 0:
 		return current, false, ErrChildrenOpen
+	case current.Restored() && current.Workflow != nil && current.Workflow.Undoing != "":
+		return current, false, cannotResolve("its compensations had started before the restore, so it can never complete: finish them yourself, and cancel it")
 	case r.All && current.Workflow != nil && current.Workflow.Undoing != "":
 		return current, false, wire.Fix{Omit: wire.FieldAll}.For(cannotResolve("its compensations have started, so it can never complete: only a failed compensation can be resolved"))
 	case r.All:

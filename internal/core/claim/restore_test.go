@@ -1,6 +1,8 @@
 package claim
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +17,17 @@ func TestRestore_SparesOnlyASleepThatCannotHaveEnded(t *testing.T) {
 		c.Workflow = &journal.Workflow{Wait: &journal.Timer{Until: now.Add(left)}}
 		if next, write := Restore(c, 0, now, "operator"); write != fails || next.Restored() != fails {
 			t.Errorf("with %v left, the claim is written: %t, and becomes %+v", left, write, next.Failure)
+		}
+	}
+}
+
+// No resolve can end a restored task that was compensating, so none may be refused with a fix that is another resolve.
+func TestRestore_OffersNoResolveAfterACompensation(t *testing.T) {
+	c, _ := Restore(&Claim{Status: StatusInProgress, Run: 1, Fence: 1, Fingerprint: "f", Journal: journal.Journal{Workflow: &journal.Workflow{Undoing: "charge"}}}, 0, time.Time{}, "operator")
+	for _, all := range []bool{false, true} {
+		_, write, err := Resolve(c, ResolveRequest{Run: 1, All: all, Ref: "r"}, "operator", Policy{})
+		if write || !errors.As(err, new(ResolveError)) || !strings.Contains(err.Error(), "cancel") {
+			t.Errorf("a resolve of all steps (%t) writes: %t, and returns %v", all, write, err)
 		}
 	}
 }
