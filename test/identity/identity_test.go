@@ -93,6 +93,29 @@ func TestAccept_SameKeysLetsBothValuesRun(t *testing.T) {
 	})
 }
 
+func TestAccept_OffersNoSameKeysForTheRawFormat(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deploy()
+		if refusal := s.refused("-format & accept", func(c *oneeffect.Config) { c.Format = oneeffect.FormatRaw }); strings.Contains(refusal, "--same-keys") {
+			s.t.Errorf("the error offers --same-keys: %s", refusal)
+		}
+		s.taskctl("accept --queue orders --reason r --format raw --same-keys", command.ExitFailed, "raw & payload")
+	})
+}
+
+func TestAccept_ReturnsToReplacedValuesAsPrinted(t *testing.T) {
+	inShop(t, func(s *shop) {
+		stop := s.deploy()
+		s.send("orders", order{ID: "1"})
+		stop()
+		s.follow(s.refused("mark-done", key(shopKey)), "--key")
+		s.follow(s.refused("Roll forward | mark-done"), "--key")
+		s.deploy()
+		s.send("orders", order{ID: "1"})
+		s.wantEffects("1")
+	})
+}
+
 // The printed command runs as it is, also for an empty value and for one that needs -type.
 func TestAccept_TakesEveryValueThatAWorkerPrints(t *testing.T) {
 	for name, next := range map[string]change{

@@ -96,6 +96,9 @@ func (o *Source) acceptReading(ctx context.Context, id *registry.Identity, fleet
 		if removesTypeFrom(id.Handlers[name], next) {
 			return tasks.Refused.Errorf("-type-from cannot be removed from handler %q, because its tasks would run again under other ids: keep -type-from %s", name, registry.Quote(id.Handlers[name].Newest().TypeFrom))
 		}
+		if r.SameKeys && changesPayloads(id.Handlers[name].Newest(), next) {
+			return tasks.Refused.Errorf("a change to or from -format raw changes every payload, so the open tasks of handler %q could not continue: omit --same-keys", name)
+		}
 		done.Changes = append(done.Changes, fmt.Sprintf("handler %q runs with %s", name, next.Against(id.Handlers[name].Newest())))
 	}
 	if len(changed) == 0 {
@@ -116,7 +119,7 @@ func (o *Source) acceptReading(ctx context.Context, id *registry.Identity, fleet
 		if c := &s.Claim; c.Discarded() && c.Effect() == journal.EffectNone {
 			return nil
 		}
-		return tasks.Later.Errorf("task %q is %s, and its message would start it again under another id: finish or cancel it, and the others that taskctl list %s --status RUNNING,FAILED shows",
+		return tasks.Later.Errorf("task %q is %s, and its message would start it again under another id: stop the producer, and finish or cancel it and the others that taskctl list %s --status RUNNING,FAILED shows",
 			s.Claim.Origin.Key, s.Claim.Status.Name(), o.From.Flags())
 	})
 }

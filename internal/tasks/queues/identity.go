@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/core/schedule"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 )
 
@@ -117,7 +118,9 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 	}
 	if id.OtherNamespace(d.Namespace) {
 		all = append(all, fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own.\n  If it gets the same producer's messages, connect taskctl to %[3]s and run: %s\n"+drainOld,
+			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own. That remembers no key, so a resend of an earlier message runs again.\n"+
+			"  If it gets the same producer's messages, or has already run under this consumer and must keep its keys, connect taskctl to %[3]s and run: %s\n"+
+			"  Then give any separate deployment in the other namespace a -consumer of its own.\n"+drainOld,
 			id.Consumer, strings.Join(id.Namespaces, " and "), d.Namespace, o.acceptCommand(fleet, "--same-namespace")))
 	}
 	if handlers := id.Differing(d.Types, d.Reading()); len(handlers) > 0 {
@@ -137,22 +140,29 @@ func (o *Source) otherReading(id *registry.Identity, fleet registry.Fleet, handl
 	}
 	want := running.Against(own)
 	text := fmt.Sprintf("handler %q runs with %s, not %s, so a resend of an earlier message could get another id, and repeat its effect.\n", handlers[0], want, own.Against(running))
-	switch {
-	case slices.Contains(recorded.Replaced, own):
-		return text + "  These values were replaced, and tasks may have run under the new ones. Roll forward: deploy with " + want
-	case removesTypeFrom(recorded, own):
-		return text + "  Deploy with " + want + ", because -type-from cannot be removed"
+	if removesTypeFrom(recorded, own) {
+		return text + "  Roll forward: deploy with " + want + ", because -type-from cannot be removed"
 	}
 	flags := own.Flags()
 	if len(handlers) < len(id.Handlers) {
 		flags += " --type " + registry.Quote(strings.Join(handlers, ","))
 	}
-	kept := "its id"
-	if own.Format != running.Format {
-		kept += " and its payload, which a format that unwraps an envelope changes"
+	if slices.Contains(recorded.Replaced, own) {
+		text += "  These values were replaced, and tasks may have run under the new ones. Roll forward: deploy with " + want + "\n"
+	} else if text += "  To undo the change, deploy with " + want + "\n"; !changesPayloads(running, own) {
+		kept := "its id"
+		if own.Format != running.Format {
+			kept += " and its payload, which a format that unwraps an envelope changes"
+		}
+		text += fmt.Sprintf("  If every earlier message keeps %s, run: %s\n", kept, o.acceptCommand(fleet, flags, "--same-keys"))
 	}
-	return fmt.Sprintf("%s  To undo the change, deploy with %s\n  If every earlier message keeps %s, run: %s\n  Otherwise let the open tasks end, stop the workers, run this, and deploy: %s",
-		text, want, kept, o.acceptCommand(fleet, flags, "--same-keys"), o.acceptCommand(fleet, flags))
+	return text + "  Otherwise stop the producer, let the open tasks end, stop the workers, and run: " + o.acceptCommand(fleet, flags) +
+		"\n  Before you then deploy, give taskctl mark-done the same flags and the new key of each earlier message that may be resent, or that runs again"
+}
+
+// changesPayloads reports whether no message has the same payload under both values. The raw format encodes the body.
+func changesPayloads(old, next registry.Reading) bool {
+	return (old.Format == decoder.FormatRaw) != (next.Format == decoder.FormatRaw)
 }
 
 // removesTypeFrom reports whether a worker with r would lack a -type-from that all of the handler's values have. It would
