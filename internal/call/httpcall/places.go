@@ -23,8 +23,9 @@ func inHeader(place string) bool { return !isQuoted(place) }
 // places tracks where a call sends its idempotency keys (worker/W30).
 type places struct {
 	sent     []string
-	compared bool // the first request with a key has been compared with Step.Places
-	moved    bool // it differed, so the call sends no request that may have an effect
+	compared bool   // the first request with a key has been compared with Step.Places
+	moved    bool   // it differed, so the call sends no request that may have an effect
+	host     string // of that request
 }
 
 // admit records a request that may have an effect, and reports whether it may be sent.
@@ -34,7 +35,7 @@ func (p *places) admit(r *request, step Step) bool {
 		return !p.moved
 	}
 	if !p.compared && len(step.Places) > 0 && (inHeader(place) || !slices.ContainsFunc(step.Places, inHeader)) {
-		p.compared, p.moved = true, !slices.Contains(step.Places, place)
+		p.compared, p.moved, p.host = true, !slices.Contains(step.Places, place), r.URL.Host
 	}
 	if inHeader(place) {
 		p.sent = slices.DeleteFunc(p.sent, isQuoted)
@@ -74,7 +75,7 @@ func (c *Call) Placed(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.places.moved {
-		return handler.Moved()
+		return handler.Moved(c.places.host)
 	}
 	o.Places = slices.Clone(c.places.sent)
 	return o

@@ -127,9 +127,9 @@ func (r Route) Host() string {
 	return hostPort(&url.URL{Scheme: scheme, Host: host})
 }
 
-// Moved returns the outcome of a call that was not made, because its earlier call went to another place.
-func Moved() Outcome {
-	return Outcome{Kind: NotApplied, Cause: NotSent, Retry: Free, Moved: true, Report: Report{
+// Moved returns the outcome of a call that was not made to a downstream, because its earlier call went to another place.
+func Moved(downstream string) Outcome {
+	return Outcome{Kind: NotApplied, Cause: NotSent, Retry: Free, Moved: true, Sent: Sent{Downstream: downstream}, Report: Report{
 		Description: "downstream call skipped: an earlier call may have been applied, and went to another host or path, or had another idempotency key",
 	}}
 }

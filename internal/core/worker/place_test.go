@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"oneeffect/internal/core/handler"
@@ -15,11 +16,15 @@ func TestPlaces_BindACallUntilAReplayAtTheSameDownstream(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("charge")
 		inDoubt := timedOut
-		inDoubt.Places = []string{"old"}
-		b.script(inDoubt, rejected, handler.Moved(), handler.Outcome{Kind: handler.Applied})
+		inDoubt.Places, inDoubt.Sent.Downstream = []string{"old"}, "old.example"
+		rejected := rejected
+		rejected.Sent = inDoubt.Sent
+		b.script(inDoubt, rejected, handler.Moved("new.example"), handler.Outcome{Kind: handler.Applied})
 		b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectUnknown, 2)
 		if c := b.wantEnd(taskOfRun(2), message.HandlerChanged, journal.EffectUnknown, 3); !c.FailedAsMoved() {
 			t.Errorf("the failure is %+v, want that of a moved call", c.Failure)
+		} else if why := c.Failure.Description; !strings.Contains(why, "old.example") || !strings.Contains(why, "new.example") {
+			t.Errorf("the failure %q does not name both addresses", why)
 		}
 		renamed := taskOfRun(3)
 		renamed.SameDownstream = true

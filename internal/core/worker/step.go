@@ -72,12 +72,12 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	case before.LostLastTry(step, a.handler.Retry, a.lease.Claim().Starts-1):
 		o = unknown(handler.Counted, "an attempt that was interrupted may have made the last call that the handler's number of attempts allows")
 	case before.Moved(step):
-		o.Moved = true
+		o.Outcome = handler.Moved(step.Route.Downstream)
 	default:
 		o, called = a.call(ctx, step, at.keyWindow), true
 	}
 	if o.Moved {
-		return a.awaitSamePlace()
+		return a.awaitSamePlace(o.Sent.Downstream)
 	}
 	d := a.decide(step, at, o)
 	if d.Outcome == handler.Unknown && called {
