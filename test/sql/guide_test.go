@@ -218,7 +218,7 @@ func TestGuide_AzureSetUpWorksBehindPgBouncer(t *testing.T) {
 	oneeffecttest.Run(t, oneeffecttest.Options{
 		Config:   guideConfig,
 		Setup:    func(t *testing.T) { pool = open(t, "_worker") },
-		Register: func(w *oneeffect.Worker) { must(t, registerWithdrawals(context.Background(), w, pool)) }, //nolint:usetesting // t's context is outside the virtual time
+		Register: func(w *oneeffect.Worker) { must(t, registerWithdrawals(context.Background(), w, pool)) }, // t's context is outside the virtual time
 	}, func(t *testing.T, sys *oneeffecttest.System) {
 		apiPool := open(t, "_api")
 		startWithdrawals(t, apiPool, sqltx.New(oneeffect.NewWorker(guideConfig), apiPool, sqltx.PostgreSQL), 20)

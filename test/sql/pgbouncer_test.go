@@ -49,7 +49,7 @@ func newPgBouncer(t *testing.T, server *url.URL) *pgBouncer {
 // start runs PgBouncer for the users, until stop is called or the test ends.
 func (b *pgBouncer) start(users ...*url.Userinfo) {
 	t := b.t
-	dir, err := os.MkdirTemp("/tmp", "oneeffect-pgbouncer.") //nolint:usetesting // the user nobody cannot enter t.TempDir
+	dir, err := os.MkdirTemp("/tmp", "oneeffect-pgbouncer.") // the user nobody cannot enter t.TempDir
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	var passwords strings.Builder
