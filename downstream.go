@@ -51,8 +51,8 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 			d.refused.Store(requests.Refusal())
 		}
 		d.worker.warnings.logNew(ctx, d.worker.log, c, requests.Warnings())
-		o = requests.Placed(o)
 		o.Sent = requests.Sent()
+		o = requests.Placed(o)
 		o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
 		return o
 	}

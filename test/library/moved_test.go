@@ -89,6 +89,20 @@ func TestMoved_CallInDoubtWaitsForItsPlace(t *testing.T) {
 	})
 }
 
+// An operator must judge whether two addresses are one system, and the second may be a previous handler's.
+func TestMoved_FailureNamesBothAddresses(t *testing.T) {
+	inEveryForm(t, func(m *migration, deploy func(string)) {
+		deploy("https://east.example")
+		m.order("order", "a")
+		deploy("https://west.example")
+		m.pass(70 * time.Minute)
+		info, err := m.worker.Get(m.t.Context(), orderA)
+		if err != nil || info.Failure == nil || !strings.Contains(info.Failure.Description, "east.example") || !strings.Contains(info.Failure.Description, "west.example") {
+			m.t.Errorf("got the failure %+v and the error %v, want both hosts", info.Failure, err)
+		}
+	})
+}
+
 func TestMoved_WaitEndsAfterAnHour(t *testing.T) {
 	inMigration(t, func(m *migration) {
 		providers{m}.releaseCall(postTo("https://old"))

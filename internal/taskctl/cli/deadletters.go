@@ -302,7 +302,7 @@ repeat it with that after an interruption, to exclude tasks that have failed aga
 	flags.Var(&l.through, "through", "with --all, on the task queue: last dead letter to replay (default: the newest)")
 	flags.BoolVar(&r.asserted, "assert-not-applied", false, "assert that you checked the downstream and nothing was applied")
 	flags.BoolVar(&r.ifNotFound, "if-not-found", false, "after an unknown outcome: call again only if the failed step's lookup finds nothing")
-	flags.BoolVar(&r.same, "same-downstream", false, "state that the two addresses in the task's failure are the same system, and repeat the call at the second")
+	flags.BoolVar(&r.same, "same-downstream", false, "state that the address which the task's failure names for the repeat reaches the system that got the earlier call, and repeat the call there")
 	flags.IntVar(&r.run, "run", 0, "with one key or id: replay it only if this run is its last")
 	flags.BoolVar(&r.newKey, "new-key", false, "use a new idempotency key: after a stored rejection, for a message that corrects one without an effect, or to start an exclusive workflow again whose read is outdated")
 	flags.BoolVar(&r.forget, "forget-signals", false, "with --payload or --new-key: let a task that has received a signal start over as if it had received none")

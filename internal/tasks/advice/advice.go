@@ -88,7 +88,7 @@ const (
 	WorkerChanged      Condition = "only if the worker has changed"
 	MissingAndChanged  Condition = "if it is not, and only if the worker has changed"
 	HandlerRestored    Condition = "once every worker has the previous handler"
-	OnlyRenamed        Condition = "only if the two addresses in its failure are the same system"
+	OnlyRenamed        Condition = "only if the repeat that its failure describes reaches the same system"
 	PayloadWrong       Condition = "if the payload is wrong"
 	RepairLost         Condition = "its repair has not started, and its message seems to be lost"
 	ValueWrong         Condition = "if the value that an operator supplied is wrong"

@@ -118,7 +118,7 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 	}
 	if id.OtherNamespace(d.Namespace) {
 		all = append(all, fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own. That remembers no key, so a resend of an earlier message runs again.\n"+
+			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own. If it has run before, let its open tasks end first, and pass the keys that may be resent to taskctl mark-done, or they run again.\n"+
 			"  If it gets the same producer's messages, or has already run under this consumer and must keep its keys, connect taskctl to %[3]s and run: %s\n"+
 			"  Then give any separate deployment in the other namespace a -consumer of its own.\n"+drainOld,
 			id.Consumer, strings.Join(id.Namespaces, " and "), d.Namespace, o.acceptCommand(fleet, "--same-namespace")))
