@@ -42,7 +42,7 @@ func (db *DB) recognise(t table, err error) error {
 		db.found.Delete(t.name) // a migration may have moved it
 		return fmt.Errorf("%w (%w)", missingError(t.nameIn(db.schema)), err)
 	case hasCode(err, codeNoPrivilege):
-		return fmt.Errorf("grant the role usage of the schema, and access to %s: insert to store a start or signal, and select, insert, update and delete for a worker (%w)", t.name, err)
+		return fmt.Errorf("grant the role usage of the schema, and access to %s, which a migration must create if the role may not: insert to store a start or signal, and select, insert, update and delete for a worker (%w)", t.name, err)
 	case isReadOnly(err):
 		return fmt.Errorf("the server is read-only, as after a failover: a worker reconnects until its address leads to the primary (%w)", err)
 	case poolerFix(err) != "":
@@ -116,21 +116,31 @@ const selectReadOnly = "current_setting('transaction_read_only') = 'on'"
 func isReadOnly(err error) bool { return errors.Is(err, errReadOnly) || hasCode(err, codeReadOnly) }
 
 // leaveReadOnly closes the pool's idle connections to a read-only server (S7). After a failover, the former primary may
-// answer every ping, so the pool itself would keep them for good.
+// answer every ping, so the pool itself would keep them for good. So would PgBouncer, unless its client leaves during a
+// transaction.
 func (db *DB) leaveReadOnly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
 	defer cancel()
-	for idle := db.pool.Stats().Idle; idle > 0 && db.pool.Stats().Idle > 0; idle-- {
+	for n, idle := 0, db.pool.Stats().Idle; n == 0 || n < idle && db.pool.Stats().Idle > 0; n++ {
 		conn, err := db.pool.Conn(ctx)
 		if err != nil {
 			return
 		}
 		defer conn.Close() // not before, or the pool would return this connection again
-		var readOnly bool
-		if err := conn.QueryRowContext(ctx, "select "+selectReadOnly).Scan(&readOnly); err != nil || readOnly {
+		if !isWritable(ctx, conn) {
 			discard(conn)
 		}
 	}
+}
+
+// isWritable leaves a transaction open if it reports false.
+func isWritable(ctx context.Context, conn *sql.Conn) bool {
+	var readOnly bool
+	if _, err := conn.ExecContext(ctx, "begin"); err != nil || conn.QueryRowContext(ctx, "select "+selectReadOnly).Scan(&readOnly) != nil || readOnly {
+		return false
+	}
+	_, err := conn.ExecContext(ctx, "rollback")
+	return err == nil
 }
 
 // discard closes a connection instead of returning it to the pool. It must have no open sql.Tx.

@@ -54,7 +54,7 @@
 //	S4  A step is reported as applied only after a commit that followed or wrote its receipt has returned uncancelled.
 //	S5  A row that bars earlier attempts is replaced only by a later first call, or by the same one and no earlier attempt.
 //	S6  A function that has ended its transaction leaves an unknown effect, and does not run again under that key.
-//	S7  A step or poll that finds a read-only server closes the pool's idle connections to it.
+//	S7  A step or poll that finds a read-only server closes the pool's idle connections to it, and makes PgBouncer close its own.
 //	S8  No log entry has the key of a stored start or signal.
 //	S9  A worker reports the rows that were given up, and those of another consumer that no worker has tried for five minutes.
 package sqltx

@@ -1,6 +1,7 @@
 package sqltx
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -41,7 +42,7 @@ func (db *DB) CreateTables(ctx context.Context) error {
 			_, err = db.schemaOf(ctx, db.pool, t)
 		}
 		if err != nil {
-			return fmt.Errorf("sqltx: create table %s: %w", t.nameIn(db.schema), blamePooler(err))
+			return fmt.Errorf("sqltx: create table %s: %w", t.nameIn(db.schema), cmp.Or(db.recognise(t, err), err))
 		}
 	}
 	return nil

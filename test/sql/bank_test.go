@@ -103,8 +103,8 @@ func attemptOf(key string, attempt int) amountTask {
 }
 
 // invoke runs fn as one attempt of a worker would, in real time.
-func invoke[R any](ctx context.Context, pool *sql.DB, dialect sqltx.Dialect, t amountTask, fn sqltx.Func[int, R]) (R, error) {
+func invoke[R any](ctx context.Context, pool *sql.DB, dialect sqltx.Dialect, t amountTask, fn sqltx.Func[int, R], opts ...sqltx.Option) (R, error) {
 	w := oneeffect.NewWorker(oneeffect.Config{})
-	sqltx.Handle(sqltx.New(w, pool, dialect), t.Type, fn)
+	sqltx.Handle(sqltx.New(w, pool, dialect, opts...), t.Type, fn)
 	return oneeffect.Invoke[R](ctx, w, "", t)
 }

@@ -2,9 +2,12 @@ package sql_test
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +45,28 @@ func TestStep_LeavesAReadOnlyServer(t *testing.T) {
 	must(t, err)
 	if b.want(t, 10, 1); b.pool.Stats().OpenConnections > 2 {
 		t.Errorf("the pool still has %d connections", b.pool.Stats().OpenConnections)
+	}
+}
+
+// PgBouncer would lend its connection to the former primary again, whichever client asks (sqltx/S7).
+func TestStep_MakesPgBouncerLeaveAReadOnlyServer(t *testing.T) {
+	postgres.require(t)
+	server, err := url.Parse(os.Getenv("TEST_DATABASE_URL"))
+	must(t, err)
+	bouncer := newPgBouncer(t, server)
+	bouncer.start(server.User)
+	pool := postgres.connect(t, bouncer.source(server.User, server.Path).String())
+	schema := "bounced_" + strings.ToLower(rand.Text())
+	exec(t, pool, "create schema "+schema)
+	t.Cleanup(func() { exec(t, postgres.connect(t, server.String()), "drop schema "+schema+" cascade") })
+	db := sqltx.New(oneeffect.NewWorker(guideConfig), pool, sqltx.PostgreSQL, sqltx.InSchema(schema))
+	must(t, db.CreateTables(t.Context()))
+	exec(t, pool, "set default_transaction_read_only = on") // on PgBouncer's only connection
+	step := func(context.Context, *sql.Tx, amountTask) (int, error) { return 1, nil }
+	for attempt, wantRetry := range []bool{true, false} {
+		if _, err := invoke(t.Context(), pool, sqltx.PostgreSQL, attemptOf("a", attempt+1), step, sqltx.InSchema(schema)); (err != nil) != wantRetry {
+			t.Errorf("attempt %d: got %v", attempt+1, err)
+		}
 	}
 }
 
