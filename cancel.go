@@ -84,9 +84,9 @@ func (w *Worker) Cancel(ctx context.Context, task Ref) error {
 
 func (w *Worker) logCancelled(ctx context.Context, done tasks.Cancellation) {
 	t := done.Task
-	log := w.cfg.baseDeps().Log.With("task", t.ID)
+	log := w.cfg.baseDeps().Log.With("task", t.ID, "type", t.Type)
 	if !done.Repeated {
-		log.InfoContext(ctx, "task cancelled", "type", t.Type, "messageType", t.MessageType, "effect", t.Effect)
+		log.InfoContext(ctx, "task cancelled", "messageType", t.MessageType, "effect", t.Effect)
 	}
 	// An early cancel is routine here, so it causes a warning only if its message type is doubtful.
 	if cautions := done.Cautions(time.Now()); len(cautions) > 0 && (t.Effect != "" || done.Warning != "") {

@@ -102,7 +102,7 @@ func (w *Worker) erase(ctx context.Context, method string, act func(*queues.Sour
 	})
 	remains := log
 	if len(done.Erased) == 1 {
-		remains = log.With("task", done.Erased[0].Task.ID)
+		remains = log.With("task", done.Erased[0].Task.ID, "type", done.Erased[0].Task.Type)
 	}
 	for _, warning := range done.Warnings { // also after an error, because a repeat cannot derive all of them again
 		remains.WarnContext(ctx, "data of an erased task may remain", "detail", warning)

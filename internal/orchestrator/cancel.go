@@ -30,7 +30,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	ctx, stop := o.followUp(ctx)
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.String("type", stored.Execution.Type), slog.Any("err", err))
 		return stored, tasks.Incomplete.New("the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed, which may still take effect: repeat the cancel")
 	}
 	if written && o.publish != nil {
@@ -146,7 +146,7 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
 	if child, ok := e.AsChild(); ok && e.ParentID != "" {
 		if err := o.joinWithoutRead(ctx, e.ParentID, child); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.String("type", e.Type), slog.Any("err", err))
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (r *reconciler) finish(ctx context.Context, event message.Event, current ex
 	if decision == execution.Contradiction {
 		level = slog.LevelError // a completed claim's result must never change (claim/C2)
 	}
-	r.Log.LogAttrs(ctx, level, "reconciled", slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.String("decision", decision.String()))
+	r.Log.LogAttrs(ctx, level, "reconciled", slog.String("task", event.ExecutionID()), slog.String("type", current.Execution.Type), slog.String("event", event.Type()), slog.String("decision", decision.String()))
 	return r.joinStored(ctx, event.ExecutionID())
 }
 
@@ -288,7 +288,7 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	observe.Count(ctx, r.Counters.redispatched)
-	r.Log.LogAttrs(bounded, slog.LevelInfo, "task resent", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
+	r.Log.LogAttrs(bounded, slog.LevelInfo, "task resent", slog.String("task", e.ExecutionID), slog.String("type", e.Type), slog.Int("run", e.Run), slog.Int("times", next.Count))
 	return nil
 }
 

@@ -77,7 +77,7 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 		stampLocally(&change)
 		etag, err := op.apply(ctx, current, &change)
 		if err == nil {
-			o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", op.name), slog.String("task", id),
+			o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", op.name), slog.String("task", id), slog.String("type", current.Execution.Type),
 				slog.String("by", change.Note.By), slog.String("reason", change.Note.Detail))
 			o.wake(id)
 			return execution.Stored{Execution: current.Execution.With(change), ETag: etag, At: current.At}, true, nil

@@ -41,7 +41,8 @@ func (o *Orchestrator) Erase(ctx context.Context, id string, by execution.Operat
 	if err != nil {
 		return stored, nil, err
 	}
-	o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", "erase"), slog.String("task", id), slog.String("by", by.Name), slog.String("reason", by.Reason))
+	o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", "erase"), slog.String("task", id), slog.String("type", stored.Execution.Type),
+		slog.String("by", by.Name), slog.String("reason", by.Reason))
 	warnings, err = o.purge(ctx, append(children, stored.Execution))
 	return stored, warnings, err
 }

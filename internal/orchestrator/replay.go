@@ -79,7 +79,7 @@ func runEntry(id string, run int) execution.Entry {
 func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) execution.Stored {
 	e := stored.Execution
 	if err := o.dispatch(observe.WithTraceparent(ctx, e.TraceParent), e, runEntry(e.ExecutionID, e.Run), stored.ETag); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.String("type", e.Type), slog.Any("err", err))
 	}
 	if e.ParentID != "" {
 		if latest, err := o.Store.Load(ctx, e.ExecutionID); err == nil && latest.Execution.Status == execution.Cancelled {

@@ -71,7 +71,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	ctx, stop := r.followUp(ctx)
 	defer stop()
 	if err := r.joinChild(ctx, e); err != nil {
-		r.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.Any("err", err))
+		r.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.String("type", e.Type), slog.Any("err", err))
 	}
 	return stored, nil
 }

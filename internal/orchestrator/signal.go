@@ -47,7 +47,7 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	if _, rejected := errors.AsType[tasks.Error](err); err == nil || rejected || !op.written && !op.repeated {
 		return r, err
 	}
-	o.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", id), slog.Any("err", err))
+	o.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", id), slog.String("type", op.execution.Type), slog.Any("err", err))
 	advice := "repeat the request with the same Idempotency-Key"
 	if !op.hasKey {
 		advice = "without an Idempotency-Key, a repeat is a second signal, so check the execution first"
@@ -142,7 +142,7 @@ func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending 
 func (op *signalling) deliver(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	stored, err := op.deliverSignal(observe.WithTraceparent(ctx, current.Execution.TraceParent), current, entry)
 	if stored && err != nil {
-		op.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", op.id), slog.Any("err", err))
+		op.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", op.id), slog.String("type", op.execution.Type), slog.Any("err", err))
 		return nil
 	}
 	return err

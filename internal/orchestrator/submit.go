@@ -78,7 +78,7 @@ func (o *Orchestrator) submitWithEntries(ctx context.Context, e execution.Execut
 
 // logUndispatched reports a failed send. The submission succeeds, because the relay sends the task (O2, E6).
 func (o *Orchestrator) logUndispatched(ctx context.Context, e execution.Execution, err error) {
-	o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+	o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.String("type", e.Type), slog.Any("err", err))
 }
 
 // existing handles a submission whose create has failed, by reading the execution with its ID (orchestrator/O1). The

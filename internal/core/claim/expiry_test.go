@@ -98,7 +98,7 @@ func TestLease_WaitsAfterRejectedRenewal(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
 		var refused []time.Time
-		d.Renewed = func(context.Context, string, error) { refused = append(refused, time.Now()) }
+		d.Renewed = func(context.Context, string, string, error) { refused = append(refused, time.Now()) }
 		lease := w.acquire(d, task())
 		w.arm(control.Rule{Match: control.Match{Client: "worker-1", Operation: "replace"}, Do: "answer", Status: http.StatusForbidden})
 		<-lease.Context().Done()

@@ -19,7 +19,7 @@ func TestFence_RejectsEveryWriteAfterTakeover(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
 				d := w.manager("worker-1")
 				var fenced []string
-				d.Fenced = func(_ context.Context, id string) { fenced = append(fenced, id) }
+				d.Fenced = func(_ context.Context, id, _ string) { fenced = append(fenced, id) }
 				stalled := w.acquire(d, task())
 				time.Sleep(aMinute)
 				w.hub.Jump(10 * time.Minute)

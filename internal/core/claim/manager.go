@@ -22,9 +22,9 @@ type Manager struct {
 	Policy
 
 	// Fenced, if set, is called for every write that is rejected because the claim has a newer holder (claim/C4).
-	Fenced func(ctx context.Context, id string)
+	Fenced func(ctx context.Context, id, taskType string)
 	// Renewed, if set, is called with the result of every background renewal.
-	Renewed func(ctx context.Context, id string, err error)
+	Renewed func(ctx context.Context, id, taskType string, err error)
 
 	mu      sync.Mutex
 	running map[string]chan struct{} // the claim ids in use in this process; each channel closes when its id is free

@@ -76,7 +76,7 @@ func (l *Lease) renewWithin(limit time.Duration) {
 	// The error is not returned: if renewals keep failing, the lease expires, which cancels the holder's context.
 	err := l.apply(ctx, func(*Claim) {})
 	if l.manager.Renewed != nil && (err == nil || !l.closer.Load()) { // Do not report a failure after Close, which cancels a running renewal on purpose.
-		l.manager.Renewed(ctx, l.claim.ID, err)
+		l.manager.Renewed(ctx, l.claim.ID, l.claim.TaskType, err)
 	}
 }
 
@@ -154,7 +154,7 @@ func (l *Lease) readBack(ctx context.Context, mine []sentWrite) (Proof, error) {
 	case Fenced:
 		l.lose(ErrFenced)
 		if l.manager.Fenced != nil {
-			l.manager.Fenced(context.WithoutCancel(ctx), l.claim.ID)
+			l.manager.Fenced(context.WithoutCancel(ctx), l.claim.ID, l.claim.TaskType)
 		}
 	}
 	return proof, nil

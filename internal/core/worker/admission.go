@@ -80,7 +80,7 @@ func (a admission) admit(ctx context.Context) (later delivery.Settlement, admitt
 	if a.permit != nil || a.expiredUnstarted(ctx) { // an expired message is dead-lettered now, not after the pause or outage
 		return later, true
 	}
-	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
+	a.reportNotRun(ctx, slog.LevelDebug, a.task.Type, a.delivery, later, later.Description)
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 

@@ -14,7 +14,7 @@ import (
 func (a *attempt) retryAlone(ctx context.Context) delivery.Settlement {
 	s := delivery.RunAlone()
 	s.Reason, s.Claim, s.Type = "MustRunAlone", a.task.ExecutionID, a.task.Type
-	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, s, "the task was interrupted before, so it runs alone in its process")
+	a.reportNotRun(ctx, slog.LevelDebug, a.task.Type, a.delivery, s, "the task was interrupted before, so it runs alone in its process")
 	return s
 }
 

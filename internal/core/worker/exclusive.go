@@ -52,8 +52,8 @@ func waitingForHolder(id string) string { return "task " + id + " to free their 
 // warn logs an error of Turn.Await or Turn.Leave, neither of which changes the delivery's course.
 func (g exclusion) warn(ctx context.Context, c *claim.Claim, err error) {
 	if err != nil && c.Excluded() {
-		g.Log.LogAttrs(ctx, slog.LevelWarn, "wait not recorded; the task may be listed as overdue", slog.String("task", c.ID), slog.Any("err", err))
+		g.logTask(ctx, slog.LevelWarn, "wait not recorded; the task may be listed as overdue", slog.Any("err", err))
 	} else if err != nil {
-		g.Log.LogAttrs(ctx, slog.LevelWarn, "exclusive key is free, but its item stays until the key's next task", slog.String("task", c.ID), slog.Any("err", err))
+		g.logTask(ctx, slog.LevelWarn, "exclusive key is free, but its item stays until the key's next task", slog.Any("err", err))
 	}
 }

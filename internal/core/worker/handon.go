@@ -36,7 +36,7 @@ func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	s := delivery.RetryAfter(time.Second)
 	s.Yield, s.Hops, s.ConsecutiveFailures = true, a.delivery.Hops+1, a.delivery.ConsecutiveFailures
 	s.Reason, s.Description = message.UnknownTaskType, description
-	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, s, description)
+	a.reportNotRun(ctx, slog.LevelDebug, a.task.Type, a.delivery, s, description)
 	return s
 }
 

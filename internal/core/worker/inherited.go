@@ -34,7 +34,7 @@ func (a *attempt) refuseInherited(ctx context.Context) (s delivery.Settlement, r
 	// The dead letter names no claim, so the tools of every release treat it as one of another consumer (deadletter/O10).
 	s = delivery.Reject(message.Inherited, whyInherited)
 	s.Type, s.Key = t.Type, t.BusinessKey
-	a.reportNotRun(ctx, slog.LevelWarn, *d, s, whyInherited)
+	a.reportNotRun(ctx, slog.LevelWarn, a.task.Type, *d, s, whyInherited)
 	return s, true
 }
 

@@ -27,7 +27,7 @@ func DeriveLabels(ctx context.Context, h *handler.Handler, payload []byte) (l cl
 func (a *attempt) labelTask(ctx context.Context) claim.Labelling {
 	l := DeriveLabels(ctx, a.handler, a.task.Payload)
 	if l.Warning != "" {
-		a.Log.LogAttrs(ctx, slog.LevelWarn, "label warning", slog.String("task", a.task.ExecutionID), slog.String("warning", l.Warning))
+		a.logTask(ctx, slog.LevelWarn, "label warning", slog.String("warning", l.Warning))
 	}
 	return l
 }

@@ -27,6 +27,6 @@ func (f *flow) mayRetryAfterPatch() bool {
 // logProgressWarning logs an invalid value. The handler's goroutine does not, because a logger may block.
 func (a *attempt) logProgressWarning(ctx context.Context) {
 	if warning := a.progress.TakeWarning(); warning != "" {
-		a.Log.LogAttrs(ctx, slog.LevelWarn, "progress warning", slog.String("task", a.task.ExecutionID), slog.String("warning", warning))
+		a.logTask(ctx, slog.LevelWarn, "progress warning", slog.String("warning", warning))
 	}
 }

@@ -75,14 +75,14 @@ func (w *Worker) Refuse(ctx context.Context, d delivery.Delivery, r *Refusal, ac
 		// The decoder takes a scheduled retry for an accepted message, so this one must stay locked.
 		s := delivery.Hold(d.Count + d.Retries)
 		s.InPlace = true
-		w.reportNotRun(ctx, slog.LevelWarn, d, s, message.Line(err.Error()))
+		w.reportNotRun(ctx, slog.LevelWarn, "", d, s, message.Line(err.Error()))
 		return s.WithResult(false, err), true
 	case ok:
 		return delivery.Settlement{}, false
 	}
 	s := delivery.Reject(message.InvalidMessage, r.Description)
 	s.Claim = d.RepairedClaim()
-	w.reportNotRun(ctx, slog.LevelWarn, d, s, r.Description)
+	w.reportNotRun(ctx, slog.LevelWarn, "", d, s, r.Description)
 	return s, true
 }
 

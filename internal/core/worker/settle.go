@@ -184,7 +184,7 @@ func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, descri
 	if a.untilNotAfter() < 0 {
 		s = a.deadLetter(message.TooOld, description)
 	}
-	a.reportNotRun(ctx, slog.LevelWarn, a.delivery, s, description)
+	a.reportNotRun(ctx, slog.LevelWarn, a.task.Type, a.delivery, s, description)
 	return s
 }
 

@@ -227,7 +227,7 @@ func (a *attempt) withdrawCall(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.CleanupTimeout)
 	defer cancel()
 	if err := a.lease.WithdrawCall(ctx); err != nil {
-		a.Log.LogAttrs(ctx, slog.LevelWarn, "could not clear callStarted after a skipped call", slog.String("task", a.task.ExecutionID), slog.Any("err", err))
+		a.logTask(ctx, slog.LevelWarn, "could not clear callStarted after a skipped call", slog.Any("err", err))
 	}
 }
 

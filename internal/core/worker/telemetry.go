@@ -31,6 +31,8 @@ const (
 	attrWait       = attribute.Key("oneeffect.wait_seconds")
 	attrType       = attribute.Key("oneeffect.task_type")
 	attrOutcome    = attribute.Key("oneeffect.outcome")
+	attrStatus     = attribute.Key("oneeffect.status")
+	attrEffect     = attribute.Key("oneeffect.effect")
 )
 
 // Counters are the worker's metrics. The zero value counts nothing.
@@ -41,7 +43,12 @@ type Counters struct {
 	unknown    metric.Int64Counter
 	panics     metric.Int64Counter
 	tries      metric.Int64Counter
+	ended      metric.Int64Counter
+	duration   metric.Float64Histogram
 }
+
+// durationBounds are the buckets of oneeffect.worker.attempt.duration, in seconds.
+var durationBounds = []float64{0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300}
 
 // NewCounters creates the metrics of a worker that has handlers for the given task types, and starts them at 0.
 func NewCounters(meter metric.Meter, taskTypes ...string) (Counters, error) {
@@ -53,9 +60,17 @@ func NewCounters(meter metric.Meter, taskTypes ...string) (Counters, error) {
 		unknown:    b.Counter("oneeffect.worker.unknown_outcomes", "{call}", "Downstream calls with an unknown outcome."),
 		panics:     b.Counter("oneeffect.worker.panics", "{panic}", "Handlers that panicked."),
 		tries:      b.Counter("oneeffect.worker.try_failures", "{step}", "Steps of TryStep that failed, by outcome: none or unknown."),
+		ended:      b.Counter("oneeffect.worker.tasks", "{task}", "Tasks that a worker has ended, by type, status and effect."),
 	}
-	if b.Err != nil {
-		return c, b.Err
+	var err error
+	c.duration, err = meter.Float64Histogram("oneeffect.worker.attempt.duration", metric.WithUnit("s"), metric.WithExplicitBucketBoundaries(durationBounds...),
+		metric.WithDescription("Time for which a delivery that acquired the claim worked on its task, by type."))
+	if err = cmp.Or(b.Err, err); err != nil {
+		return c, err
+	}
+	observe.Zero(c.ended, attrType, taskTypes, attrStatus.String(claim.StatusCompleted.Name()), attrEffect.String(journal.EffectApplied))
+	for _, effect := range []string{journal.EffectNone, journal.EffectPartial, journal.EffectCompensated, journal.EffectUnknown} {
+		observe.Zero(c.ended, attrType, taskTypes, attrStatus.String(claim.StatusFailed.Name()), attrEffect.String(effect))
 	}
 	verdicts := []string{"error"}
 	for kind := claim.Acquired; kind <= claim.Replaced; kind++ {
@@ -75,7 +90,7 @@ func NewCounters(meter metric.Meter, taskTypes ...string) (Counters, error) {
 }
 
 // Renewed counts a lease renewal. claim.Manager calls it.
-func (c Counters) Renewed(ctx context.Context, _ string, err error) {
+func (c Counters) Renewed(ctx context.Context, _, _ string, err error) {
 	outcome := "renewed"
 	if err != nil {
 		outcome = "failed"
@@ -127,6 +142,7 @@ func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s deli
 		verdict = "error"
 	}
 	observe.Count(ctx, a.Counters.deliveries, attrVerdict.String(verdict), attrSettlement.String(s.Action.String()))
+	a.measureTask(ctx, state, s)
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
@@ -138,6 +154,18 @@ func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s deli
 	observe.RecordError(span, err)
 	if err == nil && state.Kind == claim.Failed {
 		span.SetAttributes(attrReason.String(state.Claim.Failure.Reason))
+	}
+}
+
+// measureTask measures the delivery's work by task type. A task can also fail while its claim is being acquired, which
+// only its dead letter shows.
+func (a *attempt) measureTask(ctx context.Context, state claim.State, s delivery.Settlement) {
+	c, worked := &state.Claim, a.lease != nil && a.fenced == 0
+	if d := a.Counters.duration; worked && d != nil && d.Enabled(ctx) {
+		d.Record(ctx, time.Since(a.delivery.Received).Seconds(), metric.WithAttributes(attrType.String(a.task.Type)))
+	}
+	if worked && c.Status != claim.StatusInProgress && c.Status != "" || a.lease == nil && state.Kind == claim.Failed && s.Action == delivery.DeadLetter {
+		observe.Count(ctx, a.Counters.ended, attrType.String(a.task.Type), attrStatus.String(c.Status.Name()), attrEffect.String(c.Effect()))
 	}
 }
 
@@ -160,20 +188,18 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	if a.lease != nil {
 		fence = a.lease.Claim().Fence
 	}
-	attrs := append(make([]slog.Attr, 0, 16), // a constant capacity for all attributes keeps the slice on the stack
-		slog.String("task", a.task.ExecutionID), slog.Int("run", a.task.Run), slog.Int("delivery", a.delivery.Count),
+	attrs := append(make([]slog.Attr, 0, 18), // a constant capacity for all attributes keeps the slice on the stack
+		slog.String("task", a.task.ExecutionID), slog.String("type", a.task.Type), slog.Int("run", a.task.Run), slog.Int("delivery", a.delivery.Count),
 		slog.Int64("fence", fence), slog.String("verdict", state.Kind.String()), slog.String("settlement", s.Action.String()),
 	)
 	switch s.Action {
 	case delivery.ScheduleRetry:
-		attrs = append(attrs, slog.String("owner", state.Claim.Owner), slog.Duration("delay", s.Delay), slog.String("type", a.task.Type))
+		attrs = append(attrs, slog.String("owner", state.Claim.Owner), slog.Duration("delay", s.Delay))
 	case delivery.DeadLetter:
-		attrs = append(attrs, slog.String("reason", s.Reason), slog.String("type", a.task.Type))
+		attrs = append(attrs, slog.String("reason", s.Reason))
 	}
 	attrs = append(attrs, slog.Duration("took", time.Since(a.delivery.Received)))
-	if effect := a.effect(); effect != "" {
-		attrs = append(attrs, slog.String("effect", effect))
-	}
+	attrs = a.appendEffect(attrs, state, s)
 	if a.called.Step != "" && (a.flow != nil || len(a.handler.Steps) > 1) {
 		attrs = append(attrs, slog.String("step", a.called.Step))
 	}
@@ -211,11 +237,28 @@ func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Ou
 	}
 }
 
-// effect returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That distinguishes
+// appendEffect adds the task's effect, as taskctl shows it, if the delivery has made a call or dead-letters a failed task.
+// It adds the outcome of that call, in the same words, if that is not the same.
+func (a *attempt) appendEffect(attrs []slog.Attr, state claim.State, s delivery.Settlement) []slog.Attr {
+	outcome, effect := a.outcome(), ""
+	if outcome == handler.NotApplied.String() {
+		outcome = journal.EffectNone
+	}
+	if c := &state.Claim; c.Status != "" && (outcome != "" || state.Kind == claim.Failed && s.Action == delivery.DeadLetter) {
+		effect = c.Effect()
+		attrs = append(attrs, slog.String("effect", effect))
+	}
+	if outcome != "" && outcome != effect {
+		attrs = append(attrs, slog.String("outcome", outcome))
+	}
+	return attrs
+}
+
+// outcome returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That distinguishes
 // a delivery that did the work from a duplicate, since both are logged as "done".
 // a.decision holds the attempt's last outcome. If that may belong to a sleep, a skipped step or the end of a workflow
-// function, effect uses the recorded call (a.called) instead.
-func (a *attempt) effect() string {
+// function, outcome uses the recorded call (a.called) instead.
+func (a *attempt) outcome() string {
 	switch d := &a.decision; {
 	case d.Outcome == 0,
 		d.Outcome == handler.NotApplied && a.called.Effect == handler.Applied.String(),
@@ -260,18 +303,28 @@ func (a *attempt) logUnconsumed(ctx context.Context, c *claim.Claim) {
 }
 
 // reportNotRun counts, traces and logs a message that this worker cannot run, whether temporarily or
-// permanently.
-func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.Delivery, s delivery.Settlement, description string) {
-	w.Log.LogAttrs(ctx, level, "message not processed",
+// permanently. taskType is empty if the message has not been decoded.
+func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, taskType string, d delivery.Delivery, s delivery.Settlement, description string) {
+	attrs := []slog.Attr{
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),
-		slog.String("reason", s.Reason), slog.String("description", description))
+		slog.String("reason", s.Reason), slog.String("description", description),
+	}
+	if taskType != "" {
+		attrs = append(attrs, slog.String("type", taskType))
+	}
+	w.Log.LogAttrs(ctx, level, "message not processed", attrs...)
 	observe.Count(ctx, w.Counters.deliveries, attrVerdict.String("not taken"), attrSettlement.String(s.Action.String()))
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(attrVerdict.String("not taken"), attrSettlement.String(s.Action.String()), attrReason.String(s.Reason))
 	}
 }
 
-func (a *attempt) logStep(ctx context.Context, level slog.Level, text, step string, attrs ...slog.Attr) {
-	names := []slog.Attr{slog.String("task", a.task.ExecutionID), slog.String("type", a.task.Type), slog.String("step", step)}
+// logTask logs a line about the task.
+func (a *attempt) logTask(ctx context.Context, level slog.Level, text string, attrs ...slog.Attr) {
+	names := []slog.Attr{slog.String("task", a.task.ExecutionID), slog.String("type", a.task.Type)}
 	a.Log.LogAttrs(ctx, level, text, append(names, attrs...)...) //nolint:sloglint // every caller passes a constant
+}
+
+func (a *attempt) logStep(ctx context.Context, level slog.Level, text, step string, attrs ...slog.Attr) {
+	a.logTask(ctx, level, text, append([]slog.Attr{slog.String("step", step)}, attrs...)...)
 }

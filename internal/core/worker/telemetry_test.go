@@ -51,7 +51,9 @@ func TestTrace_DuplicateLinksToOriginal(t *testing.T) {
 		}
 		want := map[string]int64{
 			"oneeffect.worker.claims oneeffect.outcome=granted": 1, "oneeffect.worker.claims oneeffect.outcome=done": 1,
-			"oneeffect.worker.deliveries oneeffect.settlement=complete,oneeffect.verdict=done": 2,
+			"oneeffect.worker.deliveries oneeffect.settlement=complete,oneeffect.verdict=done":                 2,
+			"oneeffect.worker.tasks oneeffect.effect=applied,oneeffect.status=COMPLETED,oneeffect.task_type=t": 1,
+			"oneeffect.worker.attempt.duration oneeffect.task_type=t":                                          1,
 		}
 		wantCounted(t, reader, want)
 	})
@@ -85,9 +87,38 @@ func TestTelemetry_OmitsDetail(t *testing.T) {
 		if event := string(b.published[0].Body); !strings.Contains(event, "Ada") {
 			t.Errorf("the event is %s", event)
 		}
-		if strings.Contains(log.String(), "Ada") || strings.Count(log.String(), "settlement=dead-letter reason=DownstreamRejected type=t") != 2 {
+		if strings.Contains(log.String(), "Ada") || strings.Count(log.String(), "settlement=dead-letter reason=DownstreamRejected") != 2 {
 			t.Errorf("logged\n%s", log.String())
 		}
+	})
+}
+
+// The last call was rejected, but an earlier one may have been applied.
+func TestTelemetry_DeadLetterHasTheEffectOfItsTask(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Description: "timeout"}}
+		}
+		time.Sleep(b.deliver(t.Context(), 1).Delay + time.Second)
+		var log strings.Builder
+		reader := sdkmetric.NewManualReader()
+		var err error
+		if b.Counters, err = NewCounters(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")); err != nil {
+			t.Fatal(err)
+		}
+		b.Log = slog.New(slog.NewTextHandler(&log, nil))
+		b.respond = func(context.Context, handler.Call) handler.Outcome {
+			return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "422"}}
+		}
+		b.deliver(t.Context(), 1)
+		if stored, line := b.stored(), log.String(); stored.Effect() != "unknown" || !strings.Contains(line, "effect=unknown outcome=none") || !strings.Contains(line, "type=t") {
+			t.Errorf("the effect is %s, and the log has %s", stored.Effect(), line)
+		}
+		wantCounted(t, reader, map[string]int64{
+			"oneeffect.worker.claims oneeffect.outcome=granted": 1, "oneeffect.worker.attempt.duration oneeffect.task_type=t": 1,
+			"oneeffect.worker.deliveries oneeffect.settlement=dead-letter,oneeffect.verdict=over":           1,
+			"oneeffect.worker.tasks oneeffect.effect=unknown,oneeffect.status=FAILED,oneeffect.task_type=t": 1,
+		})
 	})
 }
 
@@ -126,7 +157,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Claims.Renewed = b.Counters.Renewed
-		b.Claims.Fenced = func(ctx context.Context, _ string) { b.Counters.Fenced(ctx) }
+		b.Claims.Fenced = func(ctx context.Context, _, _ string) { b.Counters.Fenced(ctx) }
 		other := b.another("worker-2")
 		other.Counters = b.Counters
 		b.handler.Steps[0].Timeout = 4 * time.Minute
@@ -146,6 +177,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 			"oneeffect.worker.claims oneeffect.outcome=fenced": 2, // two rejected writes: the lease renewal and the task's result
 			"oneeffect.worker.panics oneeffect.task_type=t":    1, "oneeffect.worker.unknown_outcomes oneeffect.task_type=t": 1,
 			"oneeffect.worker.deliveries oneeffect.settlement=copy later,oneeffect.verdict=busy": 2,
+			"oneeffect.worker.attempt.duration oneeffect.task_type=t":                            1,
 		})
 	})
 }
@@ -180,6 +212,12 @@ func wantCounted(t *testing.T, reader sdkmetric.Reader, want map[string]int64) {
 	}
 	got := map[string]int64{}
 	for _, m := range all.ScopeMetrics[0].Metrics {
+		if histogram, is := m.Data.(metricdata.Histogram[float64]); is {
+			for _, p := range histogram.DataPoints {
+				got[m.Name+" "+p.Attributes.Encoded(attribute.DefaultEncoder())] = int64(p.Count)
+			}
+			continue
+		}
 		for _, p := range m.Data.(metricdata.Sum[int64]).DataPoints {
 			if p.Value != 0 {
 				got[m.Name+" "+p.Attributes.Encoded(attribute.DefaultEncoder())] = p.Value

@@ -223,6 +223,6 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 	// If the message is an operator's repair, its dead letter keeps the original claim's id, so that the next repair
 	// can be checked against that claim.
 	s.Claim = cmp.Or(d.RepairedClaim(), s.Claim)
-	w.reportNotRun(ctx, level, d, s, summary)
+	w.reportNotRun(ctx, level, "", d, s, summary)
 	return s
 }

@@ -71,7 +71,7 @@ func (o *Source) Cancel(ctx context.Context, ref tasks.Ref, r tasks.CancelReques
 	}
 	o.logAction(ctx, "cancel", done.Task.ID, done.Task.ID, 1, r.Reason)
 	if done.Leftover != nil && o.Log != nil { // no error, because they cannot run
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters of a cancelled task may remain", slog.String("task", done.Task.ID), slog.Any("err", done.Leftover))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters of a cancelled task may remain", slog.String("task", done.Task.ID), slog.String("type", done.Task.Type), slog.Any("err", done.Leftover))
 	}
 	return done, nil
 }

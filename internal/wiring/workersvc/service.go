@@ -190,9 +190,9 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 				Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
 				MaxStarts: max(s.cfg.MaxAttempts, minAttempts), Retention: t.Keep, Forget: s.cfg.Forget,
 			},
-			Fenced: func(ctx context.Context, id string) {
+			Fenced: func(ctx context.Context, id, taskType string) {
 				s.counters.Fenced(ctx)
-				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
+				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id), slog.String("type", taskType))
 			},
 			Renewed: s.reportRenewal,
 		},
@@ -334,10 +334,10 @@ func (s *Service) Receiver() (r servicebus.Receiver, newHandler servicebus.NewHa
 
 // reportRenewal counts a lease renewal, and logs a failed one. When the lease expires, the downstream call is
 // cancelled. Without this log line, that would look like a failure of the downstream.
-func (s *Service) reportRenewal(ctx context.Context, id string, err error) {
-	s.counters.Renewed(ctx, id, err)
+func (s *Service) reportRenewal(ctx context.Context, id, taskType string, err error) {
+	s.counters.Renewed(ctx, id, taskType, err)
 	if err != nil && !errors.Is(err, claim.ErrFenced) {
-		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "lease not renewed; a call is cancelled when it expires", slog.String("task", id),
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "lease not renewed; a call is cancelled when it expires", slog.String("task", id), slog.String("type", taskType),
 			slog.String("remedy", "check Cosmos DB; a longer -lease tolerates a longer outage"), slog.Any("err", err))
 	}
 }
