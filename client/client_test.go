@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,7 +86,9 @@ func TestClient_AgainstServices(t *testing.T) {
 		_, missing := c.Get(ctx, "missing")
 		check(missing, errors.Is(missing, client.ErrNotFound))
 
-		state, err := c.Pause(ctx, "job", "maintenance")
+		_, unknown := c.Pause(ctx, "Job", "maintenance")
+		check(unknown, unknown != nil && strings.Contains(unknown.Error(), "early"))
+		state, err := c.PauseEarly(ctx, "job", "maintenance")
 		check(state, state.Paused)
 		types, err := c.Types(ctx)
 		check(types, len(types) == 1 && types[0].Reason == "maintenance")

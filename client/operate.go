@@ -132,9 +132,14 @@ func (c *Client) Types(ctx context.Context) ([]TaskType, error) {
 	return r.Types, err
 }
 
-// Pause stops workers from starting tasks of a type.
+// Pause stops workers from starting tasks of a type. It rejects a type that no worker has registered.
 func (c *Client) Pause(ctx context.Context, taskType, reason string) (TaskType, error) {
 	return call[TaskType](ctx, c, request{Path: "/v1/types/" + url.PathEscape(taskType) + "/pause", Body: wire.Action{Reason: reason}})
+}
+
+// PauseEarly is Pause for a type that no worker may have registered yet, as before its first deployment.
+func (c *Client) PauseEarly(ctx context.Context, taskType, reason string) (TaskType, error) {
+	return call[TaskType](ctx, c, request{Path: "/v1/types/" + url.PathEscape(taskType) + "/pause", Body: wire.Pause{Reason: reason, Early: true}})
 }
 
 // Resume ends a pause.

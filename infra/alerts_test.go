@@ -2,7 +2,10 @@ package infra_test
 
 import (
 	"errors"
+	"maps"
 	"net/http"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +13,9 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/infra"
 	"oneeffect/internal/core/typestate"
+	"oneeffect/internal/tasks/overview"
 )
 
 // incident is a failure that must fire an alert. Its provoke function causes the failure, and returns a function
@@ -179,6 +184,35 @@ func TestLogAlerts_EachHasAnIncident(t *testing.T) {
 		if !slices.ContainsFunc(incidents, func(i incident) bool { return i.alert == name }) {
 			t.Errorf("no incident provokes the alert %q", name)
 		}
+	}
+}
+
+var alertName = regexp.MustCompile(`(?m)^ +name: '([a-z ]+?)(?: in \$\{.*\})?\$\{nameSuffix\}'$`)
+
+// An operator who follows an alert must find it in the overview and in taskctl doctor.
+func TestAlerts_EachHasACondition(t *testing.T) {
+	file, err := infra.Project.ReadFile("modules/alerts.bicep")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var metricAlerts, covered []string
+	for _, m := range alertName.FindAllStringSubmatch(string(file), -1) {
+		metricAlerts = append(metricAlerts, m[1])
+	}
+	if want := strings.Count(string(file), "Microsoft.Insights/metricAlerts@"); len(metricAlerts) != want {
+		t.Fatalf("found the metric alerts %q, want %d", metricAlerts, want)
+	}
+	manual, err := os.ReadFile("../docs/reference/console.md")
+	for _, c := range overview.Conditions {
+		covered = append(covered, c.Alerts...)
+		row := regexp.MustCompile("(?m)^\\| `" + c.ID + "` \\|.*\\| *" + strings.Join(c.Alerts, ", ") + " \\|$")
+		if !row.Match(manual) {
+			t.Errorf("the manual has no row for the condition %s with the alerts %q: %v", c.ID, c.Alerts, err)
+		}
+	}
+	alerts := slices.Sorted(slices.Values(slices.AppendSeq(metricAlerts, maps.Keys(logAlerts(t)))))
+	if covered = slices.Compact(slices.Sorted(slices.Values(covered))); !slices.Equal(alerts, covered) {
+		t.Errorf("the templates have the alerts\n%q\nbut overview.Conditions names\n%q", alerts, covered)
 	}
 }
 

@@ -49,7 +49,7 @@ var rules = map[string]rule{
 	"internal/fleet":            {pattern, noSystem, "fleet builds on core alone"},
 	"internal/call":             {pure, onlyCommands, "call imports only state machines and shared types"},
 	"internal/decode":           {slices.Concat(pattern, []string{"internal/fleet/registry"}), noSystem, "the decoders build on core, and use no adapter"},
-	"internal/tasks":            {slices.Concat(pattern, []string{"internal/fleet/registry", "internal/decode"}), noSystem, "tasks builds on core and the decoders, and knows neither an adapter nor a front end"},
+	"internal/tasks":            {slices.Concat(pattern, []string{"internal/fleet/registry", "internal/fleet/sweeper", "internal/decode"}), noSystem, "tasks builds on core and the decoders, and knows neither an adapter nor a front end"},
 	"internal/tasks/apiclient":  {pure, []string{"flag", "os"}, "the API's connection is part of the public client, and links no service code"},
 	"internal/tasks/deadletter": {slices.Concat(pattern, []string{"internal/decode/content"}), noSystem, "deadletter builds on core, and uses no adapter"},
 	"internal/azure": {

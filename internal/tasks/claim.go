@@ -32,6 +32,12 @@ func OfClaim(s claim.Stored, now time.Time) Task {
 	for _, r := range c.Repairs {
 		t.History = append(t.History, execution.Note{At: r.At, What: "replayed with a repaired payload", Run: r.Run, By: r.By, Detail: r.Reason})
 	}
+	for _, r := range c.Resolutions {
+		t.History = append(t.History, execution.Note{At: r.At, What: "resolved step " + r.Step, Run: r.Run, By: r.By, Detail: r.Reason})
+	}
+	if r := c.ResolvedBy; r != nil {
+		t.History = append(t.History, execution.Note{At: r.At, What: "resolved", Run: r.Run, By: r.By, Detail: r.Reason})
+	}
 	slices.SortStableFunc(t.History, func(a, b execution.Note) int { return a.Run - b.Run })
 	if by := c.Cancellation; by != nil {
 		t.History = append(t.History, execution.Note{At: by.At, To: execution.Cancelled, By: by.By, Detail: by.Reason})

@@ -22,6 +22,8 @@ type Filter struct {
 	Labels       map[string]string // every one must match
 	Statuses     []claim.Status    // empty: all
 	Types        []string          // task types; empty: all
+	Waiting      []string          // on an existing queue: "running", or reasons to wait that a claim stores; empty: all
+	Signal       string            // on an existing queue: a signal that the task waits for
 	Since, Until time.Time         // of the last update: see claim.Filter
 
 	// Only Source.List uses these.

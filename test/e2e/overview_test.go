@@ -51,10 +51,19 @@ func startShop(t *testing.T, schedule string) shop {
 	return shop{p, p.start("taskctl", "console", "--listen", "127.0.0.1:0")["Console"], control}
 }
 
+// workerLog is the file with the output of the last worker.
+const workerLog = "worker.log"
+
 // work runs a worker until the test ends or calls stop.
 func (s shop) work() (stop func()) {
 	worker := s.command("worker", "-queue", "orders", "-format", "json", "-key", ".body.id", "-type-from", ".body.type")
-	if err := worker.Start(); err != nil {
+	log, err := os.Create(filepath.Join(s.dir, workerLog))
+	if err == nil {
+		defer log.Close()
+		worker.Stdout, worker.Stderr = log, log
+		err = worker.Start()
+	}
+	if err != nil {
 		s.t.Fatal(err)
 	}
 	stop = func() {

@@ -46,20 +46,14 @@ func TestConsole_FindsTheFailedOrderOfAnAccount(t *testing.T) {
 	evaluate[int](b, `document.querySelector("#search select").appendChild(new Option("webshop-events/subscriptions/billing-and-invoices")).index`)
 	b.inspect("console-search-empty")
 
-	keys := func(want string) {
-		t.Helper()
-		if got := evaluate[string](b, `[...document.querySelectorAll("#tasks tbody th")].map(e => e.innerText).sort().join()`); got != want {
-			t.Errorf("the list has the keys %q, want %q", got, want)
-		}
-	}
 	b.follow("#elsewhere a")
-	keys("7003")
+	b.lists("7003")
 	b.follow("#tasks tbody th a")
 	b.says(".about", hostileNote)
 	b.says(".about time", evaluate[string](b, `document.querySelector(".about time").dateTime.slice(0, 10)`))
 	b.inspect("console-labels")
 	b.follow(`.about a[href*="account"]`)
-	keys("7001,7003")
+	b.lists("7001,7003")
 	b.inspect("console-search")
 }
 

@@ -216,7 +216,7 @@ func TestDiscard_HidesNoWait(t *testing.T) {
 			r.t.Error("the discard of an expired duplicate would be recorded")
 		}
 		r.Must(op.RecordDiscard(r.Context(), &waiting)) // as release 0.4.0 did
-		if waiting, _, err := op.Waiting(r.Context(), 10); err != nil || len(waiting) != 1 {
+		if waiting, err := op.Waiting(r.Context(), tasks.Filter{Limit: 10}); err != nil || len(waiting.Tasks) != 1 {
 			r.t.Errorf("%d tasks are listed as waiting, %v", len(waiting), err)
 		}
 	})

@@ -4,7 +4,7 @@ package mutation
 var consoleMutants = []mutant{
 	{
 		"Q1", "a count that cannot be read is shown as 0", "tasks/overview/counts.go",
-		`return count{N: n, More: true, Note: err.Error()}`, `return count{N: n, More: more, Note: err.Error()}`,
+		`c.More, c.Note = true, cmp.Or(c.Note, err.Error())`, `c.Note = cmp.Or(c.Note, err.Error())`,
 		"wiring/consolesvc.TestSources_ShowsCountsOrWhyTheyAreUnknown",
 	},
 	{
@@ -23,7 +23,7 @@ var consoleMutants = []mutant{
 		"wiring/consolesvc.TestHosted_RecordsThePrincipal",
 	},
 	{
-		"Q5", "an incomplete search reports that nothing needs a person", "tasks/overview/overview.go",
+		"Q5", "an incomplete search reports that nothing needs a person", "tasks/overview/conditions.go",
 		`return AttentionUnknown`, `return AttentionNone`,
 		"wiring/consolesvc.TestOverview_IncompleteSearchIsNoAllClear",
 	},

@@ -201,7 +201,7 @@ func TestKeep_AppliesToARetiredQueue(t *testing.T) {
 		s.stop()
 		time.Sleep(2 * day)
 		overdue := func() bool {
-			id, err := sweeper.Overdue(s.Context(), s.OpenCosmos("doctor").Finder())
+			id, err := sweeper.Overdue(s.Context(), s.OpenCosmos("doctor").Finder(), "")
 			s.Must(err)
 			return id != ""
 		}

@@ -165,7 +165,8 @@ func (s *simulation) checkStillWaiting(ctx context.Context, d *document) {
 	if d.Status != "IN_PROGRESS" || !d.Released || wait.Kind != "signal" || len(d.Signals) > 0 || wait.Until.Sub(s.hub.Now()) < 5*time.Minute || s.plan.claimsLag() {
 		return
 	}
-	waiting, _, err := s.taskOperator().Waiting(ctx, 100)
+	waits, err := s.taskOperator().Waiting(ctx, tasks.Filter{Limit: 100})
+	waiting := waits.Tasks
 	if err == nil && s.h.claim(d.ID).doc == d {
 		listed := slices.ContainsFunc(waiting, func(w claim.Stored) bool { return w.Claim.ID == d.ID })
 		s.expect(checkHarmless, listed, "%s waits for a signal, and its discard hides that", d.task())

@@ -68,7 +68,8 @@ func (c *choice) pauseOverDeadline() {
 
 func (s *simulation) setPause(st step, action string) {
 	s.note(action+" requested", st.Target, "", 0)
-	s.insist(action, func() bool { return apiConsole{s}.post("/v1/types/"+st.Target+"/"+action, `{"reason":"maintenance"}`) })
+	body := map[string]string{"pause": `{"reason":"maintenance","early":true}`, "resume": `{"reason":"maintenance"}`}[action] // faults may keep every worker from registering
+	s.insist(action, func() bool { return apiConsole{s}.post("/v1/types/"+st.Target+"/"+action, body) })
 	s.note(action, st.Target, "", 0)
 	for _, t := range s.tasks() {
 		if t.Type == st.Target && !s.ended(s.report(t.ID)) {

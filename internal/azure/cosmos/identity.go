@@ -39,6 +39,11 @@ type markSettings struct {
 // Account returns the host of the account's endpoint, as registry.Identity records it.
 func (f Finder) Account() string { return registry.NamespaceOf(f.d.options.Endpoint) }
 
+// Connections returns the account's endpoint, and the Service Bus namespace of the process.
+func (f Finder) Connections() (endpoint, namespace string) {
+	return f.d.options.Endpoint, f.d.options.Namespace
+}
+
 // Identity reads a consumer's identity from the primary replica. Only its Consumer is set if none is stored.
 func (f Finder) Identity(ctx context.Context, consumer string) (registry.Identity, error) {
 	document, _, err := f.readIdentity(ctx, consumer)

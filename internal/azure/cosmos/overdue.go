@@ -17,14 +17,6 @@ const (
 	// workflows and claims with another status. Without them, it uses the index on _ts and loads every claim that was
 	// last written in the queried period.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
-	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
-	// those. A waiting claim has no notBefore if its signal is already stored, but no worker has resumed the workflow
-	// yet. A discard replaces the reason, but does not end the wait.
-	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer" +
-		" AND (c.waiting.reason = '" + claim.WaitSignal + "' OR c.waiting.reason = '" + claim.WaitDiscarded + "')"
-	// queryParked selects the claims that wait for a handler.
-	queryParked = queryPeriod + " AND c.origin.consumer = @consumer" +
-		" AND (c.waiting.reason = '" + claim.WaitNoHandler + "' OR c.waiting.reason = '" + claim.WaitHandlerChanged + "')"
 	// queryUnfinished selects the running and failed claims whose business key is @key. Unless that key is indexed,
 	// Cosmos DB loads every running or failed claim.
 	queryUnfinished = queryAny + " AND (c.status = @status OR c.status = '" + string(claim.StatusFailed) + "') AND c.origin.key = @key"
@@ -62,20 +54,6 @@ func (f Finder) Circumstances(ctx context.Context) (c claim.Circumstances, err e
 		c.Types, err = f.d.Types().States(ctx)
 	}
 	return c, err
-}
-
-// Waiting searches a consumer's claims for workflows that are still waiting for a signal. It requests no further
-// page once it has found limit claims.
-func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
-	ages := slices.Concat([]time.Duration{0}, lateAges)
-	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, "", claim.StatusInProgress, ages, limit})
-}
-
-// Parked searches a consumer's claims for tasks that wait for a missing or changed handler. It requests no further page
-// once it has found limit claims. Like Unfinished, it searches all ages at once, because each retry may write the claim.
-func (f Finder) Parked(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
-	ages := []time.Duration{-forever, forever}
-	return f.search(ctx, claimSearch{"search for tasks that wait for a handler", queryParked, consumer, "", claim.StatusInProgress, ages, limit})
 }
 
 // Unfinished searches a consumer's claims for the running and failed tasks that have the given business key, whatever

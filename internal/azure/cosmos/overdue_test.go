@@ -87,7 +87,7 @@ func TestWaiting_CostAndLimit(t *testing.T) {
 		}
 		search := func(limit int) (found claim.Candidates, units float64) {
 			from := w.Hub.Last()
-			found, err := w.db.Finder().Waiting(w.Context(), "orders", limit)
+			found, err := w.db.Finder().Part(w.Context(), claim.PartFilter{Part: claim.PartAwaiting, Consumer: "orders"}, limit)
 			w.Must(err)
 			for _, e := range w.Hub.Events(from) {
 				units += e.Charge

@@ -105,8 +105,10 @@ func TestSearches_LoadOnlyTheClaimsThatTheyReturn(t *testing.T) {
 		w.addClaims("asleep", 100, claim.StatusInProgress, time.Hour)
 		f, ctx := w.db.Finder(), w.Context()
 		searches := map[string]func() (claim.Candidates, error){
-			"waiting": func() (claim.Candidates, error) { return f.Waiting(ctx, "orders", 50) },
-			"key":     func() (claim.Candidates, error) { return f.Unfinished(ctx, "orders", "7") },
+			"waiting": func() (claim.Candidates, error) {
+				return f.Part(ctx, claim.PartFilter{Part: claim.PartAwaiting, Consumer: "orders"}, 50)
+			},
+			"key": func() (claim.Candidates, error) { return f.Unfinished(ctx, "orders", "7") },
 			"type": func() (claim.Candidates, error) {
 				return f.Recent(ctx, claim.Filter{Consumer: "orders", Statuses: claim.Statuses(), Types: []string{"approve", "ship"}}, 50)
 			},

@@ -118,6 +118,11 @@ func (r *Registrar) Renew(ctx context.Context) error {
 // stalled.
 func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 
+// SetOutboxAge sets registry.Worker.OutboxSeconds for later writes of the registration.
+func (r *Registrar) SetOutboxAge(age time.Duration) {
+	r.last.Worker.OutboxSeconds = new(int(age / time.Second))
+}
+
 // SetSendCheck records whether the worker was able to send messages. Later writes of the worker's registration
 // include this result.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }

@@ -86,9 +86,17 @@ func (f Finder) conditionsOf(ctx context.Context, filter claim.Filter, use func(
 			statuses = append(statuses, string(status))
 		}
 	}
+	if len(filter.Waiting) > 0 || filter.Signal != "" {
+		where.in("c.status", string(claim.StatusInProgress))
+	}
 	where.in("c.status", statuses...)
 	if use(pathWaiting) {
 		where.text += " AND " + noMarker
+		if filter.Signal != "" {
+			where.in("c.waiting.reason", claim.WaitSignal, claim.WaitDiscarded)
+		} else if w := filter.Waiting; len(w) > 0 && !slices.Contains(w, claim.Running) && !slices.Contains(w, claim.WaitRetrying) { // those two may have no stored reason
+			where.in("c.waiting.reason", w...)
+		}
 	}
 	if use(pathConsumer) {
 		where.in("c.origin.consumer", filter.Consumer)

@@ -28,7 +28,7 @@ const (
 )
 
 // ErrBacklogUnknown reports that Oldest cannot rule out a waiting message that it has not found.
-var ErrBacklogUnknown = errors.New("a peek cannot measure the backlog")
+var ErrBacklogUnknown = delivery.ErrBacklogUnknown
 
 // Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits. It
 // locks no message. An entity is a queue or "topic/subscriptions/name"; an empty name is skipped. Oldest may miss
@@ -83,7 +83,7 @@ func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
 		}
 	}
 	if sessions || time.Since(s.last) < oldestUseful {
-		return time.Time{}, fmt.Errorf("%w: %d active messages of unknown age wait in it", unknown, active)
+		return time.Time{}, fmt.Errorf("%w: %d %w", unknown, active, delivery.ErrMessagesWait)
 	}
 	// The search must have skipped the active messages. So they precede the last message that it read, and are at least
 	// as old.
@@ -103,7 +103,7 @@ func (c *Client) checkPartitionsIdle(ctx context.Context, entity string, since t
 	case err != nil:
 		return uncounted(unknown, err)
 	case active > 0:
-		return fmt.Errorf("%w: %d active messages of unknown age wait in it", unknown, active)
+		return fmt.Errorf("%w: %d %w", unknown, active, delivery.ErrMessagesWait)
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func TestValue_IsNotLoadedByQueriesForOtherItems(t *testing.T) {
 			_, err2 := db.Claims().CreatedBy(t.Context(), []string{"m1"})
 			_, err3 := db.Finder().HasClaims(t.Context(), "orders")
 			_, err4 := db.Finder().Unfinished(t.Context(), "orders", "7")
-			_, err5 := db.Finder().Waiting(t.Context(), "orders", 10)
+			_, err5 := db.Finder().Part(t.Context(), claim.PartFilter{Part: claim.PartAwaiting, Consumer: "orders"}, 10)
 			w.Must(errors.Join(err1, err2, err3, err4, err5))
 			for _, e := range w.hub.Events(w.mark) {
 				if e.Operation == "query" {

@@ -154,6 +154,8 @@ type Claim struct {
 	Cancellation *Cancellation `json:"cancellation,omitzero"`
 	// Replays records who has replayed a task of an existing queue, and why, oldest first, up to MaxReplays.
 	Replays []Replayed `json:"replays,omitzero"`
+	// ResolvedBy records who has completed the task by a resolve, and why. Its Step is empty.
+	ResolvedBy *journal.Resolution `json:"resolvedBy,omitzero"`
 	// RestoredAt is when an operator last accepted a restore that has failed the task, by the clock of Cosmos DB (C49).
 	RestoredAt time.Time `json:"restoredAt,omitzero"`
 	// Erasure records who has erased the task's data, and why (C35). The claim then has no journal and no

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -18,6 +19,8 @@ type Filter struct {
 	Statuses []Status          // empty: all
 	Types    []string          // task types; empty: all
 	Labels   map[string]string // every one must match
+	Waiting  []string          // results of Claim.Activity; empty: all
+	Signal   string            // a signal that the task waits for; empty: any task
 
 	// Since and Until select the claims whose last write is not before Since, and is before Until. Cosmos DB dates a write
 	// in whole seconds, so a second that the period covers in part counts as covered. Either may be zero.
@@ -36,6 +39,11 @@ func (f Filter) Check() error {
 			return err
 		}
 	}
+	for _, name := range f.Waiting {
+		if !slices.Contains(activities, name) {
+			return fmt.Errorf("%.100q is not a reason to wait: use one of %s", name, strings.Join(activities, ", "))
+		}
+	}
 	if !f.Until.IsZero() && f.Until.Before(f.Since) {
 		return fmt.Errorf("since (%s) is later than until (%s): swap them", f.Since.Format(time.RFC3339), f.Until.Format(time.RFC3339))
 	}
@@ -45,10 +53,16 @@ func (f Filter) Check() error {
 // Matches reports whether the filter selects s.
 func (f Filter) Matches(s *Stored) bool {
 	c := &s.Claim
-	return c.Origin != nil && c.Origin.Consumer == f.Consumer && !c.Expired() && !s.Forgotten(0) && c.HasLabels(f.Labels) &&
+	return c.Origin != nil && c.Origin.Consumer == f.Consumer && !c.Expired() && !s.Forgotten(0) && c.HasLabels(f.Labels) && f.MatchesWait(c) &&
 		(len(f.Statuses) == 0 || slices.Contains(f.Statuses, c.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, c.TaskType)) &&
 		s.UpdatedAt.Unix() >= f.Since.Unix() && (f.Until.IsZero() || s.UpdatedAt.Before(f.Until)) &&
 		(f.After.UpdatedAt.IsZero() || s.Position().Compare(f.After) > 0)
+}
+
+// MatchesWait is Matches for the fields Waiting and Signal.
+func (f Filter) MatchesWait(c *Claim) bool {
+	return (len(f.Waiting) == 0 || slices.Contains(f.Waiting, c.Activity())) &&
+		(f.Signal == "" || c.AwaitsSignal() && c.Workflow != nil && c.Workflow.Wait.Awaits(f.Signal))
 }
 
 // Seconds narrows the seconds after oldest and up to newest to those in which a matching claim can have been written.

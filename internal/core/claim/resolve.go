@@ -237,6 +237,7 @@ func completeByOperator(current Claim, r Result, request ResolveRequest, owner s
 	}
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
+	next.ResolvedBy = &journal.Resolution{Run: current.Run, By: request.By, Reason: request.Reason, At: now}
 	next.retain(p)
 	// Unrecorded is stored as cleanFence, which is Fence minus Unrecorded. Fence was raised above, so raise Unrecorded
 	// too, to leave cleanFence unchanged.

@@ -83,6 +83,8 @@ type Report struct {
 	At        time.Time            `json:"at,omitzero"` // when the report was stored, by the clock of Cosmos DB; zero if written by release 0.3.0 or earlier
 
 	Tenants int `json:"tenants,omitzero"` // in state Deferring: how many tenants are held back after a 401 or 429
+	// Unauthorized is set in state Deferring if one of those tenants keeps getting 401.
+	Unauthorized bool `json:"unauthorized,omitzero"`
 	// Only lists TenantTags, separated by spaces, if the worker delays only the tasks of those tenants.
 	Only string `json:"onlyTenants,omitzero"`
 

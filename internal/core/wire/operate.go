@@ -47,6 +47,12 @@ type Action struct {
 	Reason string `json:"reason,omitzero"`
 }
 
+// Pause is the JSON body of a request to pause a task type.
+type Pause struct {
+	Reason string `json:"reason,omitzero"`
+	Early  bool   `json:"early,omitzero"` // accept a type that no worker has registered
+}
+
 // Replay is the JSON body of a request to replay an execution. client.ReplayOptions explains its fields.
 type Replay struct {
 	Reason               string          `json:"reason,omitzero"`

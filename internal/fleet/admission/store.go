@@ -269,7 +269,7 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 		}
 		failing := t.tenants.review(now, &t.delayedTenants)
 		if !c.stopped {
-			deferring.Tenants = failing
+			deferring.Tenants, deferring.Unauthorized = failing, slices.ContainsFunc(t.breakers, t.tenants.unauthorized)
 		}
 		only, tenantsLate := t.delayedTenants.review(now)
 		allLate := now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(message.Latest(t.throttle.until, t.adoptedUntil))

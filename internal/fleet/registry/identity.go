@@ -69,6 +69,15 @@ type Identity struct {
 	Accepted Acceptance `json:"accepted,omitzero"`
 	// Restore is the reason with which the last restore was accepted, by which a repeat is recognised.
 	Restore string `json:"restore,omitzero"`
+	// Refused is set if the last worker that started has exited, because it differs.
+	Refused Refusal `json:"refused,omitzero"`
+}
+
+// Refusal records why a worker has exited at its start. Such a worker never registers.
+type Refusal struct {
+	At     time.Time `json:"at"` // by the clock of Cosmos DB
+	Source string    `json:"source"`
+	Cause  string    `json:"cause"` // with what ends it
 }
 
 // Readings are the values with which one handler runs.
@@ -212,6 +221,9 @@ func (i *Identity) Replace(handlers []string, r Reading) {
 // Join records a worker that is known not to differ.
 func (i *Identity) Join(worker Setup, account string) {
 	i.Account, i.Marked = cmp.Or(i.Account, account), nil
+	if i.Refused.Source == worker.Source() {
+		i.Refused = Refusal{}
+	}
 	i.AddNamespace(worker.Namespace)
 	i.Allow(worker.Types, worker.Reading())
 }

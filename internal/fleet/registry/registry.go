@@ -118,6 +118,9 @@ type Worker struct {
 	LastSeen  time.Time `json:"lastSeen"`
 	Stopped   bool      `json:"stopped,omitzero"` // the worker has stopped receiving, and may be draining; not set by a crash
 	Stalled   string    `json:"stalled,omitzero"` // if the worker is finishing no work, the reason
+	// OutboxSeconds is set if the worker sends the rows of package sqltx. It is how long the oldest has waited, or the
+	// table has been unreadable.
+	OutboxSeconds *int `json:"outboxSeconds,omitzero"`
 
 	// A registration of release 0.3.0 lacks the fields below.
 	Build
@@ -179,6 +182,14 @@ func (f Fleet) Sources() (paths []string) {
 		}
 	}
 	return slices.Compact(paths)
+}
+
+// Types returns the task types that workers have registered, sorted. It includes every namespace, as a pause does.
+func (f Fleet) Types() (names []string) {
+	for _, r := range f.Everywhere().Registrations {
+		names = append(names, r.Types...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // Of returns the registrations of a source, including those without a live worker.

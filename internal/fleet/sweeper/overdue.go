@@ -11,12 +11,13 @@ import (
 const maxChecked = 1000
 
 // Overdue returns the id of a claim whose data the sweep before last should have removed, or "". It writes nothing.
-func Overdue(ctx context.Context, store Store) (id string, _ error) {
+// An empty consumer selects all.
+func Overdue(ctx context.Context, store Store, consumer string) (id string, _ error) {
 	enough, checked := errors.New("enough"), 0
 	err := store.EachForUpkeep(ctx, claim.SearchDue, "", 0, func(page []claim.Stored) error {
 		for _, s := range page {
 			s.Age -= 2 * Interval
-			if chore, _ := claim.Upkeep(s, claim.Policy{}); chore != claim.ChoreNone && s.Claim.Parent == nil {
+			if chore, _ := claim.Upkeep(s, claim.Policy{}); chore != claim.ChoreNone && s.Claim.Parent == nil && (consumer == "" || s.Claim.Origin != nil && s.Claim.Origin.Consumer == consumer) {
 				id = s.Claim.ID
 				return enough
 			}

@@ -145,8 +145,14 @@ func (cat *Catalog) pauseView(ctx context.Context, p typestate.Pause, states typ
 	return v
 }
 
-// SetPause pauses or resumes a task type, and describes it.
-func (cat *Catalog) SetPause(ctx context.Context, p typestate.Pause) (wire.TaskType, error) {
+// SetPause pauses or resumes a task type, and describes it. Unless early is set, it applies tasks.CheckPause.
+func (cat *Catalog) SetPause(ctx context.Context, p typestate.Pause, early bool) (wire.TaskType, error) {
+	if read := cat.Orchestrator.Fleet; read != nil && p.Paused && !early {
+		fleet, unread := read(ctx) // not from the cache, which may lack a worker that has just started
+		if err := tasks.CheckPause(fleet, p.Type); err != nil && unread == nil {
+			return wire.TaskType{}, err
+		}
+	}
 	if err := cat.Types.SetPause(ctx, p); err != nil {
 		return wire.TaskType{}, err
 	}

@@ -116,6 +116,9 @@ func (a *app) showClaim(t tasks.Task, next []string, facts ...[]string) error {
 	for _, r := range c.Resolutions {
 		rows.add("resolved", "step "+r.Step+by(r.By)+detail(r.Reason))
 	}
+	if r := c.ResolvedBy; r != nil {
+		rows.add("resolved", formatTime(r.At)+by(r.By)+detail(r.Reason))
+	}
 	for _, r := range c.Replays {
 		rows.add("replayed", formatTime(r.At)+" in run "+strconv.Itoa(r.Run)+by(r.By)+detail(r.Reason))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/servicebus"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/constraints"
@@ -38,10 +39,10 @@ For a worker on an existing queue or subscription, doctor checks its source, ret
 and containers instead, and reports what it has no right to read as unknown. It finds the
 worker by its registration. If the database also has an orchestrator, pass the source.
 
-doctor also reports whether each worker may send to the destinations of its -send-to,
-and warns of a consumer that is registered from two namespaces. A late schedule is broken,
-and one that waits, as for a pause or its previous task, gets a warning. So does a
-previous handler that no task needs any more.
+doctor also checks the conditions of the console's overview, such as dead letters, failing
+task types and stalled workers. Each is a warning, but a late schedule and a destination
+that rejects sends are broken. It warns of a consumer that is registered from two
+namespaces, and of a previous handler that no task needs any more.
 
 Requires Azure Service Bus Data Owner and read access to Cosmos DB. With --config,
 doctor checks a Service Bus emulator configuration file instead.`,
@@ -98,6 +99,7 @@ type deployment struct {
 	findings []finding // results of the checks that package constraints does not cover
 	checked  []string
 
+	standalone bool   // it has no orchestrator
 	namedQueue string // the value of --queue, which may name a queue that another system owns
 }
 
@@ -189,15 +191,16 @@ func (a *app) doctorDeployment(ctx context.Context) error {
 	if len(observed.Differences) == 0 {
 		d.addFormat(ctx, db)
 	}
-	d.addOverdueData(ctx, db)
-	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
 	fleet := a.Survey(ctx).Fleet
-	d.findings = append(d.findings, stallWarnings(fleet)...)
-	for _, source := range append(fleet.Sources(), a.QueueName()) {
-		d.addRegistered(fleet, source)
-		d.addSchedules(ctx, db, fleet, source)
-		d.addBlockedKeys(ctx, a, db, fleet, source)
-		d.addPreviousHandlers(ctx, db, fleet, source)
+	sources := []decoder.Source{{Queue: a.QueueName()}}
+	for _, path := range fleet.Sources() {
+		sources = append(sources, sourceOf(fleet.Current(path)[0].Setup))
+	}
+	for _, source := range sources {
+		d.addRegistered(fleet, source.Entity())
+	}
+	if err := d.addConditions(ctx, a, db, fleet, sources); err != nil {
+		return err
 	}
 	return a.printFindings(d)
 }

@@ -18,6 +18,7 @@ import (
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/tasks/overview"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
 )
@@ -164,9 +165,28 @@ func TestDoctor_LimitsItsSearchForBlockedKeys(t *testing.T) {
 		c := claim.Claim{Status: claim.StatusFailed}
 		c.Failure = &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial}
 		s.storeHolders(1002, c)
-		got := s.expect("doctor", command.ExitOK, "exclusive keys of orders & warning & limit & dead-letters list")
-		if n := strings.Count(got.out, "payout-"); n != listedHolders {
-			s.t.Errorf("%d holders are listed, want %d:\n%s", n, listedHolders, got.out)
+		got := s.expect("doctor", command.ExitOK, "blocked keys of orders & warning & 1001 & 20 | blocked keys of orders & unknown & limit")
+		if n := strings.Count(got.out, "payout-"); n != listedIssues {
+			s.t.Errorf("%d holders are listed, want %d:\n%s", n, listedIssues, got.out)
 		}
+	})
+}
+
+func TestDoctor_ChecksTheConditionsOfTheOverview(t *testing.T) {
+	inShop(t, func(s *shop) {
+		w := s.newLibraryWorker()
+		oneeffect.Handle(w, "pay", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[struct{}]) (int, error) { return 0, errors.New("ledger is locked") })
+		s.Go(w.Run)
+		time.Sleep(time.Second)
+		s.expect("start payout-1 pay {}", command.ExitOK, "started")
+		got := s.expect("doctor", command.ExitOK, "0 broken")
+		for _, c := range overview.Conditions {
+			if c.ID != "identity" && !got.names(c.Name+" of orders & holds") {
+				s.t.Errorf("%s is not checked:\n%s", c.ID, got.out)
+			}
+		}
+		time.Sleep(15 * time.Minute)
+		s.expect("doctor", command.ExitOK, "type pay & warning & ledger is locked | warning & payout-1 & retried & taskctl get")
+		s.expect("get "+strings.ToUpper(decoder.ClaimID("orders", "pay", "payout-1")), command.ExitOK, "payout-1")
 	})
 }

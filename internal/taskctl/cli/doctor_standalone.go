@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/azure/servicebus"
+	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
@@ -20,11 +21,13 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 	if err != nil {
 		return err
 	}
-	var d deployment
+	d := deployment{standalone: true}
+	var entities []decoder.Source
 	var projections []string
 	for _, w := range sources {
 		d.findings = append(d.findings, w.liveness(stateWarning))
 		d.addRegistered(w.Fleet, w.Entity())
+		entities = append(entities, w.Source)
 		if err := d.addEntitiesOf(ctx, manager, w); err != nil {
 			return command.EndpointError(a.BrokerHost(), err)
 		}
@@ -42,12 +45,8 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 	if err := d.addStandaloneDatabase(ctx, db, sortedSet(projections)); err != nil {
 		return command.EndpointError(a.Endpoint, err)
 	}
-	d.findings = append(d.findings, a.pauseWarnings(ctx)...)
-	for _, w := range sources {
-		d.addIdentity(ctx, a, db, w.Fleet, w.Entity())
-		d.addSchedules(ctx, db, w.Fleet, w.Entity())
-		d.addBlockedKeys(ctx, a, db, w.Fleet, w.Entity())
-		d.addPreviousHandlers(ctx, db, w.Fleet, w.Entity())
+	if err := d.addConditions(ctx, a, db, sources[0].Fleet, entities); err != nil {
+		return err
 	}
 	summary := fmt.Sprintf("doctor: %d checks of %d entities and containers%s", len(d.findings), len(d.checked), notChecked(d.findings))
 	if err := a.printChecks(d.findings, summary, "correct the listed settings; see docs/reference/queue-rules.md"); err != nil || len(d.checked) > 0 {
@@ -151,7 +150,6 @@ func (d *deployment) addStandaloneDatabase(ctx context.Context, db *cosmos.Datab
 	d.addContainers(claims, o, "has the required partition key and TTL", "check --cosmos-database, or see taskctl setup --claims-only")
 	if len(o.Differences) == 0 {
 		d.addFormat(ctx, db)
-		d.addOverdueData(ctx, db)
 	}
 	violations, _ := constraints.Check(constraints.Settings{Store: constraints.Store{
 		MultipleWrites: constraints.Is("enableMultipleWriteLocations", o.ManyWriters),

@@ -28,12 +28,14 @@ included in unspecified order. --key finds executions of any age and caller. WAI
 is why no worker runs a task; it costs one read per row, and JSON output omits it.
 
 For an existing queue, add --queue, or --topic and --subscription. With --label,
---since, --until, --status or --type, the list has the matching tasks, the most recently
-updated first. Without them, it has only the tasks that wait for a signal.
+--since, --until, --status, --waiting or --type, the list has the matching tasks, the most
+recently updated first. Without them, it has only the tasks that wait for a signal, with
+some of each type and signal, and their numbers. --signal narrows that list, also by --type.
 --all exports every matching task instead, unordered and at any cost.`,
 		Example: `  taskctl list --status FAILED --limit 20
   taskctl list --key order-5004
   taskctl list --queue orders
+  taskctl list --queue orders --type payout --signal approval
   taskctl list --queue orders --status all
   taskctl list --queue orders --label account=42 --since 2027-01-01T00:00:00Z
   taskctl list --queue orders --status COMPLETED --all -o json`,
@@ -53,6 +55,8 @@ updated first. Without them, it has only the tasks that wait for a signal.
 	c.Flags().Var((*labelsFlag)(&filter.Labels), "label", "on an existing queue: filter by a label, such as account=42; repeat to require several")
 	c.Flags().Var((*timeFlag)(&filter.Since), "since", "on an existing queue: list tasks last updated at or after this time")
 	c.Flags().Var((*timeFlag)(&filter.Until), "until", "on an existing queue: list tasks last updated before this time")
+	c.Flags().StringVar(&filter.Signal, "signal", "", "on an existing queue: list the tasks that wait for the signal with this `name`")
+	c.Flags().StringSliceVar(&filter.Waiting, "waiting", nil, "on an existing queue: filter by the reason to wait, comma-separated, such as retrying or exclusive; running selects the tasks that a worker holds")
 	c.Flags().StringVar(&filter.After, "after", "", "on an existing queue: continue a list at the `cursor` that it printed")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 	c.MarkFlagsMutuallyExclusive("all", "after")
@@ -62,7 +66,7 @@ updated first. Without them, it has only the tasks that wait for a signal.
 	}
 	_ = c.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	_ = c.RegisterFlagCompletionFunc("type", a.completeTypes())
-	t := &target{app: a, readsClaims: true, existingOnly: []string{"all", "label", "since", "until", "after"}, tasksOnly: []string{"key", "caller"}}
+	t := &target{app: a, readsClaims: true, existingOnly: []string{"all", "label", "since", "until", "after", "signal", "waiting"}, tasksOnly: []string{"key", "caller"}}
 	return t.run(c, func(c *cobra.Command, _ []string, source tasks.Source) (err error) {
 		if filter.Statuses, err = tasks.ParseStatuses(statuses); err != nil {
 			return command.Usage(fmt.Errorf("--status: %w", err), "omit --status to list "+cmp.Or(when(t.isExisting && !all, "the tasks that wait for a signal"), "every task"))
@@ -72,8 +76,8 @@ updated first. Without them, it has only the tasks that wait for a signal.
 		switch {
 		case all:
 			return t.listAll(c.Context(), filter)
-		case t.isExisting && !slices.ContainsFunc([]string{"status", "type", "label", "since", "until", "after"}, t.changed):
-			return t.listWaiting(c.Context(), filter.Limit)
+		case t.isExisting && !slices.ContainsFunc([]string{"status", "waiting", "label", "since", "until", "after"}, t.changed) && (filter.Signal != "" || !t.changed("type")):
+			return t.listWaiting(c.Context(), filter)
 		}
 		filter.Details = a.Output != command.JSON && filter.Selects(tasks.Running)
 		page, err := source.List(c.Context(), filter)

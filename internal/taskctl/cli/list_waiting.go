@@ -9,6 +9,8 @@ import (
 
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/queues"
 )
 
 // waitingView is the JSON form of a task of an existing queue that waits for a signal.
@@ -25,9 +27,10 @@ type waitingView struct {
 
 // listWaiting prints the tasks that wait for a signal. For the first few, it also prints the command that sends
 // the signal.
-func (t *target) listWaiting(ctx context.Context, limit int) error {
+func (t *target) listWaiting(ctx context.Context, filter tasks.Filter) error {
 	a, op := t.app, t.queue
-	waiting, more, err := op.Waiting(ctx, limit)
+	waits, err := op.Waiting(ctx, filter)
+	waiting, more := waits.Tasks, waits.More
 	if err == nil && len(waiting) == 0 {
 		err = t.checkConsumer(ctx)
 	}
@@ -50,14 +53,24 @@ func (t *target) listWaiting(ctx context.Context, limit int) error {
 	if err := a.Print(struct {
 		Waiting []waitingView `json:"waiting"`
 		More    bool          `json:"more"`
-	}{views, more}, []string{"KEY", "TYPE", "WAITS FOR SIGNAL", "TIMES OUT", "CLAIM"}, rows); err != nil {
+
+		Groups []queues.WaitGroup `json:"groups"`
+	}{views, more, waits.Groups}, []string{"KEY", "TYPE", "WAITS FOR SIGNAL", "TIMES OUT", "CLAIM"}, rows); err != nil {
 		return err
 	}
+	for _, g := range waits.Groups {
+		if len(waits.Groups) > 1 || more {
+			list := commandLine("list", nil, t.flags(), "--type "+shellWord(g.Type), "--signal "+shellWord(g.Signals[0]))
+			fmt.Fprintln(a.Stderr, plain(fmt.Sprintf("%s%d of type %s for %s: %s", when(g.Incomplete, "at least "), g.Count, g.Type, strings.Join(g.Signals, " or "), list)))
+		}
+	}
 	switch {
-	case more && len(waiting) == limit:
+	case more && len(waiting) == filter.Limit:
 		fmt.Fprintln(a.Stderr, "more results: raise --limit")
 	case more:
 		fmt.Fprintln(a.Stderr, "warning: the search reached its limit, and may have missed older waits: taskctl doctor shows whether the claims container lacks an index")
+	case len(waiting) == 0 && filter.Signal != "":
+		fmt.Fprintf(a.Stderr, "no matching task of consumer %q waits for the signal %q: omit --signal and --type to see what its tasks wait for\n", op.ConsumerName(), filter.Signal)
 	case len(waiting) == 0:
 		fmt.Fprintf(a.Stderr, "no task of consumer %q waits for a signal: add --status all for its recent tasks; for its dead letters, run %s\n", op.ConsumerName(), t.listCommand())
 	}

@@ -41,6 +41,11 @@ func TestList_ShowsTheTasksOfAnExistingQueueThatWaitForASignal(t *testing.T) {
 		{"list --queue=shop --limit=1", command.ExitOK, "--limit"},
 		{"list --queue=shop --limit=2 -o json", command.ExitOK, `"more": false`},
 		{"list --queue=shop -o json", command.ExitOK, `"key": "sooner" | "type": "order" | "signal": "approval"`},
+		{"list --queue=shop --limit=1", command.ExitOK, "2 & order & taskctl list --queue shop --type order --signal approval"},
+		{"list --queue=shop --type=order --signal=approval -o json", command.ExitOK, `"key": "sooner" | "count": 2`},
+		{"list --queue=shop --signal=stop -o json", command.ExitOK, `"waiting": [] | "groups": []`},
+		{"list --queue=shop --waiting=sleeping", command.ExitOK, "asleep & sleeping"},
+		{"list --queue=shop --waiting=typo", command.ExitUsage, "typo & retrying"},
 		{"list --queue=shop --limit=0", command.ExitUsage, "--limit 0"},
 		{"list --queue=shop --key=later", command.ExitUsage, "--key & " + taskQueue},
 	})

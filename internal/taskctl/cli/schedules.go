@@ -8,10 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/core/schedule"
-	"oneeffect/internal/fleet/registry"
-	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/queues"
@@ -67,39 +64,4 @@ func (t *target) listSchedules(ctx context.Context) error {
 		fmt.Fprintf(a.Stderr, "no current worker of %s has a schedule\n", t.source.Entity())
 	}
 	return err
-}
-
-// addSchedules checks the schedules of a source's current workers. A late one is broken, and one that waits for another
-// reason gets a warning.
-func (d *deployment) addSchedules(ctx context.Context, db *cosmos.Database, fleet registry.Fleet, source string) {
-	current := fleet.Current(source)
-	if len(current) == 0 {
-		return
-	}
-	op := storeSource(db, fleet, current[0].Setup)
-	views, err := op.Schedules(ctx)
-	if err != nil {
-		d.findings = append(d.findings, finding{Check: plain(source), State: stateUnknown, Detail: "not checked: its schedules: " + plain(err.Error())})
-	}
-	for _, v := range views {
-		name, state := "schedule "+plain(v.Type), "its next time is "+formatTime(v.Next)
-		if d.addBlockedSchedule(ctx, op, name, v) {
-			continue
-		}
-		if v.Missed > 0 {
-			state = fmt.Sprintf("%d missed since %s", v.Missed, formatTime(v.FirstMissed))
-		}
-		switch w := v.Waiting; {
-		case w == nil && v.Last != nil && v.Last.Status == string(tasks.Failed):
-			d.warn(name, plain(state+"; its last task has failed"), plain("for the next steps: "+commandLine("get", []string{v.Last.Key}, op.From.Flags())))
-		case w == nil && len(v.NotRun) > 0 && v.Policy == message.MissedAll:
-			d.warn(name, state+"; skipped times have not run", "taskctl schedules shows how to run them")
-		case w == nil:
-			d.findings = append(d.findings, finding{Check: name, State: stateHolds, Detail: state})
-		case v.Late:
-			d.findings = append(d.findings, finding{name, stateBroken, plain("is late, " + state + "; " + w.Description), plain(w.Remedy)})
-		default:
-			d.warn(name, plain(state+"; "+w.Description), plain(w.Remedy))
-		}
-	}
 }

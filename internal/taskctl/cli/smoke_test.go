@@ -41,7 +41,10 @@ func TestSmoke_AgainstServices(t *testing.T) {
 	if traceparent.Load() != nil {
 		t.Error("a task was submitted without a demo downstream")
 	}
-	taskctl(t, nil, "pause", smokeType, "--reason=audit", "--orchestrator-url="+url)
+	if got := taskctl(t, nil, "pause", "typo", "--reason=audit", "--orchestrator-url="+url); got.code != command.ExitFailed || !got.names("typo | --early") {
+		t.Errorf("the pause of an unknown type: %+v", got)
+	}
+	taskctl(t, nil, "pause", smokeType, "--early", "--reason=audit", "--orchestrator-url="+url)
 	smoke(command.ExitFailed, "customer.create & paused")
 	taskctl(t, nil, "resume", smokeType, "--orchestrator-url="+url)
 	smoke(command.ExitFailed, "worker & customer.create", "--timeout=1ms")

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
+	"oneeffect/internal/tasks/overview"
 )
 
 const passSource = "pass the worker's --queue, or its --topic and --subscription"
@@ -107,29 +108,14 @@ func (w sourceWorkers) liveness(ifNone string) finding {
 		return finding{w.Entity(), ifNone, "no worker is live; the last was seen at " + formatTime(w.setups[0].Workers[0].LastSeen), remedy}
 	}
 	r := w.setups[0]
-	if worker := r.Workers[0]; worker.Stalled != "" {
-		return stallFinding(w.Entity(), ifNone, worker)
-	}
-	if others := stallWarnings(registry.Fleet{Now: w.Fleet.Now, Registrations: w.setups}); len(others) > 0 {
-		return others[0]
+	if stalled := overview.Stalled(w.Fleet, w.Entity()); stalled != nil {
+		f := findingOf(stalled[0], "", "")
+		if r.Workers[0].Stalled != "" {
+			f.State = ifNone
+		}
+		return f
 	}
 	return finding{Check: w.Entity(), State: stateHolds, Detail: plain(fmt.Sprintf("worker %s is live, with -format %s", r.Workers[0].ID, r.Format))}
-}
-
-func stallFinding(source, state string, w registry.Worker) finding {
-	return finding{plain(source), state, plain("worker " + w.ID + " is stalled: " + w.Stalled), "read the worker's log"}
-}
-
-// stallWarnings returns a finding for each stalled worker or projector.
-func stallWarnings(fleet registry.Fleet) (findings []finding) {
-	for _, r := range fleet.Registrations {
-		for _, w := range r.Workers {
-			if w.Live(fleet.Now) && w.Stalled != "" {
-				findings = append(findings, stallFinding(r.Source(), stateWarning, w))
-			}
-		}
-	}
-	return findings
 }
 
 // notChecked returns the part of a summary line that states how many checks could not be made.

@@ -55,7 +55,7 @@ func (a *app) completeStart(c *cobra.Command, args []string, prefix string) (typ
 		return nil, cobra.ShellCompDirectiveDefault
 	}
 	if len(args) == 1 {
-		types = slices.DeleteFunc(registeredTypes(a.registrations(c.Context())), func(name string) bool { return !strings.HasPrefix(name, prefix) || plain(name) != name })
+		types = slices.DeleteFunc(a.registrations(c.Context()).Types(), func(name string) bool { return !strings.HasPrefix(name, prefix) || plain(name) != name })
 	}
 	return sortedSet(types), cobra.ShellCompDirectiveNoFileComp
 }

@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/core/typestate"
+	"oneeffect/internal/core/wire"
 	"oneeffect/internal/taskctl/command"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,8 @@ const typesHelp = `.
 
 The command uses the orchestrator. It uses Cosmos DB directly if only --cosmos-endpoint
 is set, or if both are set and the orchestrator does not respond.`
+
+const earlyPause = "taskctl workers lists the types; to pause one before its worker has registered, pass --early"
 
 func (a *app) types() *cobra.Command {
 	const short = "List task types with their pauses, circuit breakers and warnings"
@@ -41,22 +44,28 @@ func (a *app) resumeType() *cobra.Command {
 
 func (a *app) changeType(use, short string, paused bool) *cobra.Command {
 	var reason string
+	var early bool
 	c := &cobra.Command{
 		Use: use, Short: short, Long: short + typesHelp, Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeTypes(),
 		RunE: func(c *cobra.Command, args []string) error {
 			change := a.bulkAPI.Resume
-			if paused {
+			if early {
+				change = a.bulkAPI.PauseEarly
+			} else if paused {
 				change = a.bulkAPI.Pause
 			}
 			return a.runTypes(c, func(ctx context.Context) ([]client.TaskType, error) {
 				t, err := change(ctx, args[0], reason)
 				return []client.TaskType{t}, err
 			}, func(ctx context.Context) ([]client.TaskType, error) {
-				return a.pauseInStore(ctx, typestate.Pause{Type: args[0], Paused: paused, Reason: reason})
+				return a.pauseInStore(ctx, typestate.Pause{Type: args[0], Paused: paused, Reason: reason}, early)
 			})
 		},
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason to record (required for a pause)")
+	if paused {
+		c.Flags().BoolVar(&early, "early", false, "pause the type although no worker has registered it, as before its first deployment")
+	}
 	return c
 }
 
@@ -68,7 +77,11 @@ func (a *app) runTypes(c *cobra.Command, onAPI, onStore func(context.Context) ([
 		if err == nil {
 			return a.showTypes(types...)
 		}
-		if _, responded := errors.AsType[*client.Error](err); responded || !hasStore || !errors.Is(err, client.ErrUnavailable) {
+		response, responded := errors.AsType[*client.Error](err)
+		if responded && response.Fix.Set == wire.FieldEarly {
+			return command.Failed(errors.New(response.Detail), earlyPause)
+		}
+		if responded || !hasStore || !errors.Is(err, client.ErrUnavailable) {
 			return a.apiError(err)
 		}
 		fmt.Fprintf(a.Stderr, "warning: no response from the orchestrator: using database %s directly\n", a.Database)

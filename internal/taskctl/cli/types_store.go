@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/message"
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/tasks"
+	"oneeffect/internal/tasks/overview"
 )
 
 // typesFromStore lists the task types that a worker has registered, that are paused, or whose state a worker has
@@ -29,7 +30,7 @@ func (a *app) typesFromStore(ctx context.Context) ([]client.TaskType, error) {
 	if err != nil {
 		return nil, command.EndpointError(a.Endpoint, err)
 	}
-	names := registeredTypes(fleet)
+	names := fleet.Types()
 	for _, p := range states.Pauses {
 		if p.Paused {
 			names = append(names, p.Type)
@@ -46,7 +47,7 @@ func (a *app) typesFromStore(ctx context.Context) ([]client.TaskType, error) {
 }
 
 // pauseInStore pauses or resumes a type directly in Cosmos DB. It records --id as the operator.
-func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.TaskType, error) {
+func (a *app) pauseInStore(ctx context.Context, p typestate.Pause, early bool) ([]client.TaskType, error) {
 	if err := message.CheckHandlerName(p.Type); err != nil {
 		return nil, command.Usage(err, "taskctl types lists the types")
 	}
@@ -57,9 +58,9 @@ func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.Tas
 	if err != nil {
 		return nil, err
 	}
-	fleet, err := db.Fleet(ctx)
-	if err != nil {
-		return nil, command.EndpointError(a.Endpoint, err)
+	fleet, fleetErr := db.Fleet(ctx)
+	if err := tasks.CheckPause(fleet, p.Type); err != nil && p.Paused && !early && fleetErr == nil {
+		return nil, command.Failed(err, earlyPause)
 	}
 	p.By, p.At = a.ID, time.Now().UTC()
 	if err := db.Types().SetPause(ctx, p); err != nil {
@@ -70,25 +71,20 @@ func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.Tas
 		p.Since = typestate.States{Pauses: stored}.Pause(p.Type).Since
 	}
 	t := storedType(p.Type, typestate.States{Pauses: []typestate.Pause{p}}, fleet)
+	if fleetErr != nil {
+		t.Warnings = []string{"the type's spelling was not checked: " + fleetErr.Error()}
+	}
 	if p.Paused {
 		t.Warnings = append(t.Warnings, "a pause does not extend idempotency key windows or the message TTL")
 	}
 	return []client.TaskType{t}, nil
 }
 
-func registeredTypes(fleet registry.Fleet) (names []string) {
-	// Include the workers of every Service Bus namespace, because a pause applies to the whole database.
-	for _, r := range fleet.Everywhere().Registrations {
-		names = append(names, r.Types...)
-	}
-	return names
-}
-
 func storedType(name string, states typestate.States, fleet registry.Fleet) client.TaskType {
 	p := states.Pause(name)
 	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason, Breakers: tasks.BreakersOf(states, name), HeldTenants: states.HeldTenants(name)}
 	t.Warnings = fleet.PauseWarnings(p)
-	if !slices.Contains(registeredTypes(fleet), name) {
+	if !slices.Contains(fleet.Types(), name) {
 		t.Warnings = append(t.Warnings, "no registered worker has a handler of this type: check the spelling and --cosmos-database")
 	}
 	return t
@@ -104,8 +100,7 @@ func (a *app) pauseWarnings(ctx context.Context) (findings []finding) {
 	pauses, _ := db.Types().Pauses(ctx)
 	for _, p := range pauses {
 		if p.Paused {
-			remedy := "run taskctl resume " + plain(p.Type)
-			findings = append(findings, finding{"type " + plain(p.Type), stateWarning, "is paused" + by(p.By) + detail(p.Reason) + "; to start its tasks, " + remedy, remedy})
+			findings = append(findings, findingOf(overview.Paused(p), "", ""))
 		}
 	}
 	return findings

@@ -21,6 +21,8 @@ func TestPause_WithoutAnOrchestrator(t *testing.T) {
 	s.expect(t, "pause ship --reason=", command.ExitUsage, "reason & required")
 	s.expect(t, "pause ship --reason="+strings.Repeat("r", execution.MaxOperatorReason+1), command.ExitUsage, "reason & characters")
 	s.expect(t, "pause ship --reason=r --queue=orders", command.ExitUsage, "--queue & taskctl pause")
+	s.expect(t, "pause Ship --reason=r", command.ExitFailed, "Ship & ship", "--early")
+	s.expectOnly(t, "types", command.ExitOK, "ship & active", "paused")
 	s.expect(t, "resume shp", command.ExitOK, "warning: & shp")
 
 	s.expect(t, "pause ship --reason=audit --id=ada", command.ExitOK, "paused & ada & audit")
@@ -42,6 +44,6 @@ func TestDoctor_ReportsAPauseInTheFullStack(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, nil, "")
 	s.setUp(t)
-	s.expect(t, "pause ship --reason=audit", command.ExitOK, "paused")
+	s.expect(t, "pause ship --reason=audit --early", command.ExitOK, "paused")
 	s.expect(t, "doctor", command.ExitOK, "taskctl resume ship")
 }

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 	"oneeffect/internal/tasks/queues"
 )
 
-// The values of patience in Board.Read.
+// The values of wait in Board.Read.
 const (
 	Quick   = time.Second     // how long after a reading has started a page still waits for it
 	Patient = 2 * readTimeout // how long a caller waits that will not reload
@@ -23,12 +24,11 @@ const (
 	// open pages rarely repeat searches that have much to read.
 	ttlFactor                = 30
 	minCountTTL, maxCountTTL = 5 * time.Second, 5 * time.Minute
+	// maxJudgedTTL is the limit for the searches whose issues need a person only after patience.
+	maxJudgedTTL = 2 * time.Minute
+	// A survey that has read more than manyClaims is shared for at least a minute.
+	manyClaims = 100
 )
-
-// costlyTTLs replace minCountTTL for the figures that may read many claims, however quickly.
-var costlyTTLs = map[figure]time.Duration{
-	figureCauses: 15 * time.Second, figureBlockedKeys: 15 * time.Second, figureParked: 15 * time.Second, figureEndings: time.Minute,
-}
 
 // Board holds the latest reading of each source's figures for all viewers (consolesvc/Q2), and the alarms about workers.
 type Board struct {
@@ -52,6 +52,11 @@ type countKey struct {
 type datedCount struct {
 	count
 	at, expires time.Time
+	stale       bool // another reading is under way, and this one proves nothing about the present
+}
+
+func (c datedCount) figure() Figure {
+	return Figure{Count: c.N, Incomplete: c.More || c.stale, Problem: c.Note, AsOf: c.at.UTC()}
 }
 
 // reading reads one figure in the background.
@@ -63,7 +68,7 @@ type reading struct {
 	outdated bool       // an operator has acted since it started; guarded by Board.mu
 }
 
-// New returns a Board, which must be closed. sources may be nil if only Alarms is used, and workers may be nil.
+// New returns a Board, which must be closed. sources may be nil if neither Read nor Counts is used, and workers may be nil.
 func New(sources queues.Directory, workers func(context.Context) (registry.Report, error)) *Board {
 	b := &Board{sources: sources, workers: workers, readings: map[countKey]*reading{}}
 	b.stopped, b.stop = context.WithCancel(context.Background())
@@ -112,27 +117,98 @@ func (b *Board) sharedReading(source *queues.Source, f figure) *reading {
 		defer func() { <-b.slots[f] }()
 		start := time.Now()
 		c := b.readCount(b.stopped, source, f)
-		ttl := min(max(ttlFactor*(time.Since(start)-Quick), minCountTTL, costlyTTLs[f]), maxCountTTL)
-		r.result = datedCount{c, start, time.Now().Add(ttl)}
+		ttl := min(max(ttlFactor*(time.Since(start)-Quick), minCountTTL, searches[f].ttl), maxCountTTL)
+		if len(c.survey.Claims) > manyClaims {
+			ttl = max(ttl, time.Minute)
+		}
+		if f == figureActive || f == figureStates || f == figureStandstill {
+			ttl = min(ttl, maxJudgedTTL)
+		}
+		r.result = datedCount{count: c, at: start, expires: time.Now().Add(ttl)}
 	})
 	return r
 }
 
-// await waits until the reading has finished, or has taken as long as patience.
-func (r *reading) await(ctx context.Context, patience time.Duration) {
-	select {
-	case <-r.finished:
-	case <-time.After(patience - time.Since(r.started)):
-	case <-ctx.Done():
+func (b *Board) readCount(ctx context.Context, source *queues.Source, f figure) count {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if f == figureBacklog {
+		n, err := b.sources.Backlog(ctx, source)
+		return counted(n, false, err)
 	}
+	return searches[f].read(ctx, source)
 }
 
-// latest returns the reading's result if it has finished, and otherwise the previous one.
-func (r *reading) latest() (_ datedCount, finished bool) {
-	if isClosed(r.finished) {
-		return r.result, true
+// readings are those of one source.
+type readings map[figure]*reading
+
+// start starts to read those of the figures that are outdated.
+func (b *Board) start(source *queues.Source, wanted []figure) readings {
+	all := readings{}
+	for _, f := range wanted {
+		all[f] = b.sharedReading(source, f)
 	}
-	return r.previous, false
+	return all
+}
+
+// judged returns the figures on which the conditions depend.
+func judged() (all []figure) {
+	for _, c := range Conditions {
+		all = append(all, c.figure)
+	}
+	return all
+}
+
+// results has the latest result of each reading.
+type results struct {
+	counts   map[figure]datedCount
+	counting bool // a reading is under way, and counts has its previous result
+}
+
+// await waits until each reading has finished, or has taken as long as wait.
+func (all readings) await(ctx context.Context, wait time.Duration) results {
+	for _, r := range all {
+		select {
+		case <-r.finished:
+		case <-time.After(wait - time.Since(r.started)):
+		case <-ctx.Done():
+		}
+	}
+	found := results{counts: map[figure]datedCount{}}
+	for f, r := range all {
+		if isClosed(r.finished) {
+			found.counts[f] = r.result
+			continue
+		}
+		previous := r.previous
+		previous.stale = time.Since(previous.expires) > time.Minute // as after a time without viewers
+		found.counts[f], found.counting = previous, true
+	}
+	return found
+}
+
+func (r results) checks(source *queues.Source) (all Checks) {
+	for _, c := range Conditions {
+		all = append(all, c.check(source, r.counts[c.figure]))
+	}
+	return all
+}
+
+// Examine checks the conditions of a source once, for a caller without a Board. For the orchestrator's task queue, it
+// checks only those that the workers' registrations and reports show.
+func Examine(ctx context.Context, source *queues.Source, taskQueue bool) (all Checks) {
+	b := New(nil, nil)
+	defer b.Close()
+	conditions := slices.DeleteFunc(slices.Clone(Conditions), func(c Condition) bool { return taskQueue && c.figure != figureStates })
+	started := readings{}
+	for _, c := range conditions {
+		started[c.figure] = b.sharedReading(source, c.figure)
+	}
+	found := started.await(ctx, Patient)
+	for _, c := range conditions {
+		all = append(all, c.check(source, found.counts[c.figure]))
+	}
+	return all
 }
 
 func isClosed(c <-chan struct{}) bool {

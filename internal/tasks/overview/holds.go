@@ -1,15 +1,14 @@
 package overview
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"oneeffect/internal/core/typestate"
 	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/tasks/queues"
 )
 
 // Held has the pauses, circuit breakers and Retry-After waits that keep workers from starting tasks.
@@ -40,12 +39,15 @@ func HeldOf(states typestate.States, fleet registry.Fleet, shown func(taskType s
 	return h
 }
 
-// Alarms are the warnings at the top of every page.
+// heldIn returns what holds back the task types of a source.
+func heldIn(source *queues.Source, states typestate.States) Held {
+	return HeldOf(states.Of(source.Name()), source.Fleet, func(taskType string) bool { return slices.Contains(source.Types(), taskType) })
+}
+
+// Alarms are the warnings at the top of every page. No verdict depends on them.
 type Alarms struct {
 	Unserved []registry.Alarm    // work without a worker
 	Stalled  *registry.WorkerRow // the first stalled worker
-
-	err error // why alarms may be missing
 }
 
 // banner holds the alarms that every page shows. All viewers share them.
@@ -55,10 +57,10 @@ type banner struct {
 	checked time.Time
 }
 
-func (b *banner) set(report registry.Report, err error) Alarms {
+func (b *banner) set(report registry.Report) Alarms {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.alarms, b.checked = Alarms{Unserved: report.Unserved, err: err}, time.Now()
+	b.alarms, b.checked = Alarms{Unserved: report.Unserved}, time.Now()
 	if i := slices.IndexFunc(report.Workers, func(w registry.WorkerRow) bool { return w.State == registry.StateStalled }); i >= 0 {
 		b.alarms.Stalled = &report.Workers[i]
 	}
@@ -85,11 +87,8 @@ func (b *Board) Alarms(ctx context.Context) Alarms {
 	// Other viewers share the cached result, so this request's cancellation must not stop the read.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bannerTimeout)
 	defer cancel()
-	report, err := b.workers(ctx)
-	if err = cmp.Or(err, ctx.Err()); err != nil { // the report may lack the queues that were not checked in time
-		err = fmt.Errorf("check the workers: %w", err)
-	}
-	return b.banner.set(report, err)
+	report, _ := b.workers(ctx)
+	return b.banner.set(report)
 }
 
 const (
@@ -98,4 +97,4 @@ const (
 )
 
 // SetWorkers replaces the alarms with those of a newer report.
-func (b *Board) SetWorkers(report registry.Report) { b.banner.set(report, nil) }
+func (b *Board) SetWorkers(report registry.Report) { b.banner.set(report) }

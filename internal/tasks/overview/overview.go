@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/internal/tasks/queues"
@@ -16,22 +15,16 @@ import (
 // LongestPeriod is the longest period of a source's totals.
 const LongestPeriod = 24 * time.Hour
 
-// The values of Overview.Attention.
-const (
-	AttentionNeeded  = "needed"
-	AttentionNone    = "none"
-	AttentionUnknown = "unknown" // nothing was found, but a search is incomplete
-)
-
 // Overview is the response of GET /v1/tasks/overview.
 type Overview struct {
 	Attention     string                       `json:"attention"`
+	Conditions    Checks                       `json:"conditions"` // they decide Attention; the next six fields have details of some
 	DeadLetters   Finding[deadletter.Group]    `json:"deadLetters"`
 	BlockedKeys   Finding[tasks.Holder]        `json:"blockedKeys"`
 	LateSchedules Finding[queues.ScheduleView] `json:"lateSchedules"`
 	Overdue       Finding[queues.OverdueTask]  `json:"overdue"`
 	Parked        Finding[tasks.Relative]      `json:"waitingForHandler"`
-	Holds         Finding[string]              `json:"holds"` // for people: what keeps workers from running found, such as a pause
+	Holds         Finding[string]              `json:"holds"` // for people: what keeps workers from running tasks, such as a pause
 
 	// Skipped has the schedules with skipped times that have no task. It does not affect Attention, because skipping is
 	// the purpose of a policy and cannot be dismissed. The search for LateSchedules finds them.
@@ -39,6 +32,12 @@ type Overview struct {
 
 	Backlog Figure `json:"backlog"`
 	Waiting Figure `json:"waiting"` // the tasks that wait for a signal
+
+	WaitGroups []queues.WaitGroup `json:"waitingFor"`
+
+	// Unfinished counts the tasks in progress that have a claim, by the reason why they wait, or as "running".
+	Unfinished map[string]int    `json:"unfinished"`
+	ByType     Finding[TypeWork] `json:"unfinishedByType"` // its Count is their sum
 
 	Totals        *queues.Totals `json:"totals,omitzero"` // nil if they have not been counted
 	TotalsProblem string         `json:"totalsProblem,omitzero"`
@@ -71,93 +70,56 @@ func ParsePeriod(name string) (time.Duration, error) {
 }
 
 // Read starts to read the outdated figures, and returns the latest ones. It waits for each reading until that has
-// taken as long as patience.
-func (b *Board) Read(ctx context.Context, source *queues.Source, period, patience time.Duration) (o Overview) {
-	readings := map[figure]*reading{}
-	for _, f := range []figure{figureCauses, figureBlockedKeys, figureLateSchedules, figureOverdue, figureParked, figureBacklog, figureWaiting, figureEndings} {
-		readings[f] = b.sharedReading(source, f)
+// taken as long as wait.
+func (b *Board) Read(ctx context.Context, source *queues.Source, period, wait time.Duration) (o Overview) {
+	// The causes include the number of dead letters, so the queues are peeked at only once.
+	wanted := slices.DeleteFunc(judged(), func(f figure) bool { return f == figureDeadLetters })
+	found := b.start(source, append(wanted, figureCauses, figureBacklog, figureWaiting, figureDormant, figureEndings)).await(ctx, wait)
+	counts := found.counts
+	counts[figureDeadLetters] = counts[figureCauses]
+	checks := found.checks(source)
+	o = Overview{
+		Attention: checks.Attention(), Conditions: checks, Counting: found.counting, Held: heldIn(source, counts[figureStates].states),
+		DeadLetters: Finding[deadletter.Group]{checks.of(idDeadLetters).Figure, counts[figureCauses].causes},
+		BlockedKeys: Finding[tasks.Holder]{checks.of(idBlockedKeys).Figure, counts[figureBlockedKeys].holders},
+		Overdue:     Finding[queues.OverdueTask]{checks.of(idOverdue).Figure, counts[figureOverdue].overdue},
+		Parked:      Finding[tasks.Relative]{checks.of(idHandlers).Figure, parked(counts[figureActive].count)[:len(checks.of(idHandlers).Items)]},
+		Holds:       holds(checks),
+		Backlog:     counts[figureBacklog].figure(), Waiting: counts[figureWaiting].figure(), WaitGroups: counts[figureWaiting].groups,
 	}
-	o.Held, o.Holds = b.readHolds(ctx, source)
-	for _, reading := range readings {
-		reading.await(ctx, patience)
+	o.LateSchedules.Figure = checks.of(idSchedules).Figure
+	for _, v := range counts[figureSchedules].schedules {
+		if needsPerson(v, source.Fleet.Now) {
+			o.LateSchedules.Items = append(o.LateSchedules.Items, v)
+		}
+		if len(v.NotRun) > 0 {
+			o.Skipped = append(o.Skipped, v)
+		}
 	}
-	latest := func(f figure) (Figure, findings) {
-		c, finished := readings[f].latest()
-		o.Counting = o.Counting || !finished
-		// After a time without viewers, the previous result proves nothing about the present.
-		stale := !finished && time.Since(c.expires) > time.Minute
-		return Figure{Count: c.N, Incomplete: c.More || stale, Problem: c.Note, AsOf: c.at.UTC()}, c.findings
+	o.Unfinished, o.ByType = countWork(source, counts[figureStates].states, counts[figureActive], counts[figureWaiting], counts[figureDormant])
+	totals := counts[figureEndings]
+	if o.TotalsProblem = totals.Note; totals.endings != nil {
+		o.Totals = new(queues.TotalsOf(*totals.endings, period, source.Types()))
 	}
-	var found findings
-	o.DeadLetters.Figure, found = latest(figureCauses)
-	o.DeadLetters.Items = found.causes
-	o.BlockedKeys.Figure, found = latest(figureBlockedKeys)
-	o.BlockedKeys.Items = found.holders
-	o.LateSchedules.Figure, found = latest(figureLateSchedules)
-	o.LateSchedules.Items, o.Skipped = found.schedules, found.skipped
-	o.Overdue.Figure, found = latest(figureOverdue)
-	o.Overdue.Items = found.overdue
-	o.Parked.Figure, found = latest(figureParked)
-	o.Parked.Items = found.parked
-	o.Backlog, _ = latest(figureBacklog)
-	o.Waiting, _ = latest(figureWaiting)
-	totals, found := latest(figureEndings)
-	if o.TotalsProblem = totals.Problem; found.endings != nil {
-		o.Totals = new(queues.TotalsOf(*found.endings, period, source.Types()))
-	}
-	o.Attention = attention(o.Searches())
 	return o
 }
 
-// readHolds returns what keeps workers from running the source's tasks.
-func (b *Board) readHolds(ctx context.Context, source *queues.Source) (h Held, found Finding[string]) {
-	states, err := b.sources.States(ctx)
-	h = HeldOf(states, source.Fleet, func(taskType string) bool { return slices.Contains(source.Types(), taskType) })
-	for _, pause := range h.Pauses {
-		found.Items = append(found.Items, pause.Type+" is paused: "+pause.Reason)
-	}
-	for _, taskType := range h.HeldBack {
-		found.Items = append(found.Items, "a circuit breaker or Retry-After holds back "+taskType)
-	}
-	alarms := b.Alarms(ctx)
-	for _, a := range alarms.Unserved {
-		if strings.EqualFold(a.Source, source.Name()) {
-			found.Items = append(found.Items, a.Description)
+// holds joins the checks of what keeps workers from running tasks.
+func holds(checks Checks) (all Finding[string]) {
+	for _, id := range []string{idPauses, idOutages, idWorkers, idUnserved} {
+		c := checks.of(id)
+		all.Figure = all.plus(c.Figure)
+		for _, issue := range c.Items {
+			all.Items = append(all.Items, strings.TrimPrefix(issue.Subject+": "+issue.Description, ": "))
 		}
 	}
-	if w := alarms.Stalled; w != nil && strings.EqualFold(w.Source, source.Name()) {
-		found.Items = append(found.Items, "worker "+w.ID+" is stalled: "+w.Cause)
-	}
-	for _, rows := range source.Fleet.UnsentRows(source.Name()) {
-		problem, remedy := registry.DescribeUnsent(rows)
-		found.Items = append(found.Items, problem+": "+remedy)
-	}
-	c := counted(len(found.Items), false, cmp.Or(err, alarms.err))
-	found.Figure = Figure{Count: c.N, Incomplete: c.More, Problem: c.Note, AsOf: time.Now().UTC()}
-	return h, found
+	return all
 }
 
-// NamedFigure is the result of one search for what needs a person.
-type NamedFigure struct {
-	Name string
-	Figure
-}
-
-// Searches returns the searches for what needs a person.
-func (o Overview) Searches() []NamedFigure {
-	return []NamedFigure{
-		{"dead letters", o.DeadLetters.Figure}, {"blocked keys", o.BlockedKeys.Figure}, {"late schedules", o.LateSchedules.Figure},
-		{"overdue tasks", o.Overdue.Figure}, {"tasks that wait for a handler", o.Parked.Figure}, {"pauses and outages", o.Holds.Figure},
+// plus returns the sum of two figures, as of the older one.
+func (f Figure) plus(other Figure) Figure {
+	if f.AsOf.IsZero() || !other.AsOf.IsZero() && other.AsOf.Before(f.AsOf) {
+		f.AsOf = other.AsOf
 	}
-}
-
-// attention returns AttentionNone only if every search is complete, and has found nothing (consolesvc/Q5).
-func attention(searches []NamedFigure) string {
-	switch {
-	case slices.ContainsFunc(searches, func(f NamedFigure) bool { return f.Count > 0 }):
-		return AttentionNeeded
-	case slices.ContainsFunc(searches, func(f NamedFigure) bool { return f.Incomplete }):
-		return AttentionUnknown
-	}
-	return AttentionNone
+	return Figure{f.Count + other.Count, f.Incomplete || other.Incomplete, cmp.Or(f.Problem, other.Problem), f.AsOf}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"oneeffect/internal/core/claim"
+	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/queues"
 )
 
@@ -15,9 +16,8 @@ type Unfinished struct {
 	Overdue    []queues.Overdue
 	OverdueErr error
 
-	Waiting     []claim.Stored // the tasks that wait for a signal, and are not overdue
-	MoreWaiting bool
-	WaitingErr  error
+	Waits      queues.Waits // without the overdue tasks
+	WaitingErr error
 }
 
 // Unfinished reads that for a source.
@@ -25,10 +25,10 @@ func (b *Board) Unfinished(ctx context.Context, source *queues.Source) (u Unfini
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	states, _ := b.sources.States(ctx) // the page "Sources" reports a failure of this read
-	u.Held = HeldOf(states, source.Fleet, func(taskType string) bool { return slices.Contains(source.Types(), taskType) })
+	u.Held = heldIn(source, states)
 	u.Overdue, u.OverdueErr = overdueTasks(ctx, source)
-	u.Waiting, u.MoreWaiting, u.WaitingErr = source.Waiting(ctx, maxListed)
-	u.Waiting = slices.DeleteFunc(u.Waiting, func(w claim.Stored) bool {
+	u.Waits, u.WaitingErr = source.Waiting(ctx, tasks.Filter{Limit: maxListed})
+	u.Waits.Tasks = slices.DeleteFunc(u.Waits.Tasks, func(w claim.Stored) bool {
 		return slices.ContainsFunc(u.Overdue, func(o queues.Overdue) bool { return o.Claim.ID == w.Claim.ID })
 	})
 	return u

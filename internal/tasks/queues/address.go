@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/wire"
@@ -32,7 +33,7 @@ func (o *Source) address(ctx context.Context, ref tasks.Ref) (a address, _ error
 	}
 	stored, err := o.searchOne(ctx, ref)
 	setup, found := o.setup(), &stored.Claim
-	typed, byKey := setup.TypeFrom != decoder.NoType, found.ID != ref.Key && found.Parent == nil
+	typed, byKey := setup.TypeFrom != decoder.NoType, !strings.EqualFold(found.ID, ref.Key) && found.Parent == nil
 	switch kind := tasks.KindOf(err); {
 	case kind == tasks.NotFound, kind == tasks.Ambiguous && !typed: // without types, the claims are duplicates of one task
 		a.missing = err
@@ -56,7 +57,7 @@ func (o *Source) address(ctx context.Context, ref tasks.Ref) (a address, _ error
 // signal already (claim/C31).
 func sharedAddress(setup registry.Setup, to tasks.Ref, found *claim.Claim) (tasks.Ref, bool) {
 	switch {
-	case found.ID == to.Key, setup.TypeFrom == "", found.Origin == nil, found.Parent != nil:
+	case strings.EqualFold(found.ID, to.Key), setup.TypeFrom == "", found.Origin == nil, found.Parent != nil:
 		return to, false
 	case setup.TypeFrom == decoder.NoType: // a message type then means a task that started before that setting
 		return to, to.MessageType == ""

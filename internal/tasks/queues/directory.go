@@ -17,7 +17,8 @@ type Directory interface {
 	// Backlog counts the active messages of the source and its retry queue. After an error, it returns those it counted.
 	Backlog(ctx context.Context, source *Source) (int, error)
 	States(ctx context.Context) (typestate.States, error)
-	SetPause(ctx context.Context, taskType string, paused bool, reason string) error
+	// SetPause applies tasks.CheckPause, unless early is set.
+	SetPause(ctx context.Context, taskType string, paused, early bool, reason string) error
 }
 
 // Named returns the source that has the name, with its Err. d may be nil.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/core/claim"
@@ -80,7 +81,7 @@ func (o *Source) eraseTask(ctx context.Context, r erase, ref tasks.Ref) (done er
 	case warning != "":
 		done.warnings = append(done.warnings, warning)
 	}
-	if to.found != nil && to.found.Erasure == nil && to.found.ID == ref.Key {
+	if to.found != nil && to.found.Erasure == nil && strings.EqualFold(to.found.ID, ref.Key) {
 		ref.Key = to.found.Origin.Key
 	}
 	if ref.Search {

@@ -19,7 +19,7 @@ func CheckFilter(f tasks.Filter) error {
 }
 
 func filterOf(f tasks.Filter, consumer string) claim.Filter {
-	return claim.Filter{Consumer: consumer, Labels: f.Labels, Statuses: f.Statuses, Types: f.Types, Since: f.Since, Until: f.Until}
+	return claim.Filter{Consumer: consumer, Labels: f.Labels, Statuses: f.Statuses, Types: f.Types, Waiting: f.Waiting, Signal: f.Signal, Since: f.Since, Until: f.Until}
 }
 
 // formatCursor returns a position as text that needs no quoting in a URL or a shell.

@@ -13,12 +13,15 @@ import (
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
 )
 
 // Identities stores what each consumer's ids and claims depend on.
 type Identities interface {
 	// Account returns the host of the Cosmos DB account that the caller uses.
 	Account() string
+	// Connections returns the endpoint of that account, and the caller's Service Bus namespace.
+	Connections() (endpoint, namespace string)
 	// Identity reads a consumer's identity. Only its Consumer is set if none is stored.
 	Identity(ctx context.Context, consumer string) (registry.Identity, error)
 	// Identities returns those of all consumers.
@@ -64,8 +67,19 @@ func (o *Source) Join(ctx context.Context, d Deployment) (since time.Time, err e
 		since = id.Receive(d.Setup, fleet)
 		return differs(differences)
 	})
+	if errors.Is(err, ErrIdentity) {
+		cause := strings.TrimPrefix(err.Error(), ErrIdentity.Error()+":\n")
+		// The worker's log has the cause too, so an error changes nothing.
+		_ = o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
+			id.Refused = registry.Refusal{At: fleet.Now, Source: o.Name(), Cause: message.Clip(cause, maxRefusal)}
+			return nil
+		})
+	}
 	return since, err
 }
+
+// maxRefusal limits the stored cause of a refusal, in bytes.
+const maxRefusal = 4 << 10
 
 // CheckCaller returns ErrIdentity if a setting of a process that only starts tasks differs. Empty settings are not compared.
 // recorded reports whether the consumer has an identity.
@@ -235,22 +249,24 @@ func (o *Source) checkNew(ctx context.Context, d Deployment, fleet registry.Flee
 		"  If its messages are separate work, set -consumer %s (Config.Consumer in Go)\n"+drainOld, d.Consumer, strings.Join(lines, "\n"), registry.Quote(d.Consumer))})
 }
 
-// IdentityState is what a worker with the caller's connections would find.
+// IdentityState is a consumer's identity, and what differs from it. Each difference has what ends it.
 type IdentityState struct {
 	registry.Identity
-	Differences []string // each with what ends it
+	OfCaller  []string // what a worker with the caller's connections would find
+	OfWorkers []string // of the source's live workers, which are then of release 0.8.0
 }
 
-// Identity compares the consumer's identity with the caller's account and namespace, and with the live workers of the
-// source, which may be of release 0.8.0.
-func (o *Source) Identity(ctx context.Context, namespace, endpoint string) (IdentityState, error) {
+// Identity compares the consumer's identity with the caller's account and namespace, and with the live workers of the source.
+func (o *Source) Identity(ctx context.Context) (IdentityState, error) {
 	id, err := o.Records.Identity(ctx, o.ConsumerName())
 	id.Adopt(o.Fleet)
-	differences := o.differences(&id, o.Fleet, Deployment{Setup: registry.Setup{Namespace: namespace}, Endpoint: endpoint})
+	var caller Deployment
+	caller.Endpoint, caller.Namespace = o.Records.Connections()
+	state := IdentityState{Identity: id, OfCaller: o.differences(&id, o.Fleet, caller)}
 	for _, r := range o.Fleet.OfConsumer(id.Consumer).Of(o.From.Entity()) {
 		if handlers := id.Differing(r.Types, r.Reading()); len(handlers) > 0 && r.Live(o.Fleet.Now) {
-			differences = append(differences, "worker "+r.Workers[0].ID+": "+o.otherReading(&id, o.Fleet, handlers, r.Reading()))
+			state.OfWorkers = append(state.OfWorkers, "worker "+r.Workers[0].ID+": "+o.otherReading(&id, o.Fleet, handlers, r.Reading()))
 		}
 	}
-	return IdentityState{id, differences}, err
+	return state, err
 }

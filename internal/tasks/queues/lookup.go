@@ -49,8 +49,8 @@ func (o *Source) Lookup(ctx context.Context, key string, fromChild int, allLette
 		children, m.NextChild = children[:next], next
 	}
 	records = append(records, children[fromChild:]...)
-	if m.Key = key; len(records) == 1 && records[0].Claim != nil && strings.Contains(key, records[0].Claim.Claim.ID) {
-		m.Key = records[0].Key
+	if m.Key = key; len(records) == 1 && records[0].Claim != nil && strings.Contains(strings.ToLower(key), records[0].Claim.Claim.ID) {
+		m.Key = cmp.Or(records[0].Key, key) // an erased task has no key
 	}
 	keys := []string{m.Key}
 	for _, child := range children[fromChild:] {

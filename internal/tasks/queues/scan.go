@@ -33,7 +33,9 @@ func EachClaim(ctx context.Context, store ClaimPages, consumer string, f tasks.F
 			return err
 		})
 		for i := 0; err == nil && i < len(page); i++ {
-			err = visit(page[i])
+			if filterOf(f, consumer).MatchesWait(&page[i].Claim) { // the query selects more
+				err = visit(page[i])
+			}
 		}
 		if after = next; err != nil {
 			return err

@@ -45,8 +45,9 @@ func (o *Source) Search(ctx context.Context, ref tasks.Ref) ([]Found, error) {
 	return foundOf(&stored), nil
 }
 
-// withID returns the claim that has the id, if the source owns one.
+// withID returns the claim that has the id, in either case, if the source owns one.
 func (o *Source) withID(ctx context.Context, id string) ([]Found, error) {
+	id = strings.ToLower(id)
 	if message.CheckExecutionID(id) != nil {
 		return nil, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/fleet/sweeper"
 	"oneeffect/internal/tasks"
 )
 
@@ -96,6 +97,7 @@ type Records interface {
 	RecentStore
 	ClaimPages
 	Identities
+	sweeper.Store
 	delivery.Bookmarks
 	// HasClaims reports whether a consumer has any claim.
 	HasClaims(ctx context.Context, consumer string) (bool, error)
@@ -110,10 +112,8 @@ type Records interface {
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
 	// Circumstances reads the Cosmos DB clock, and the pauses and outages of all task types.
 	Circumstances(ctx context.Context) (claim.Circumstances, error)
-	// Waiting searches for a consumer's claims whose workflows are still waiting for a signal. limit is approximate.
-	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
-	// Parked searches for a consumer's claims that wait for a missing or changed handler. limit is approximate.
-	Parked(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
+	// Part searches one part of a consumer's claims. limit is approximate.
+	Part(ctx context.Context, f claim.PartFilter, limit int) (claim.Candidates, error)
 	// Unfinished searches for a consumer's running and failed tasks that have the given business key.
 	Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error)
 	// Endings returns a consumer's completed and failed tasks of the period that ends now. Its cost has a limit, which may shorten the period.

@@ -28,7 +28,7 @@ func TestView_ShowsTheDeadlineThatTheWorkerApplies(t *testing.T) {
 		expect("at first", 24*time.Hour)
 		env.Fleet = func(context.Context) (registry.Fleet, error) { return fleetWithDeadline(time.Hour), nil }
 		expect("with the handler's own", time.Hour)
-		env.Post("/v1/types/t/pause", `{"reason":"r"}`, http.StatusOK, "")
+		env.Post("/v1/types/t/pause", `{"reason":"r","early":true}`, http.StatusOK, "")
 		expect("during a pause", time.Hour+3*time.Minute)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, "")
 		expect("after it", time.Hour+3*time.Minute)

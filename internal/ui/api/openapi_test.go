@@ -64,7 +64,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 		bodies := map[string]string{
 			"/v1/executions": `{"type":"t"}`, "/v1/executions/{id}/cancel": `{"reason":"x"}`, "/v1/executions/{id}/replay": `{"reason":"x"}`,
 			"/v1/executions/{id}/resolve": `{"reason":"x","resultRef":"y"}`, "/v1/executions/{id}/discard": `{"reason":"x"}`,
-			"/v1/types/{type}/pause": `{"reason":"x"}`, "/v1/types/{type}/resume": `{}`, "/v1/batches": `{"executions":[{"type":"t"}]}`,
+			"/v1/types/{type}/pause": `{"reason":"x","early":true}`, "/v1/types/{type}/resume": `{}`, "/v1/batches": `{"executions":[{"type":"t"}]}`,
 			"/v1/dead-letters/replay": `{"reason":"x","filter":{}}`, "/v1/dead-letters/discard": `{"reason":"x","filter":{}}`,
 			"/v1/executions/{id}/signals/{name}": `true`, "/v1/cancellations": `{"type":"t","reason":"x"}`, "/v1/executions/{id}/replay/dry-run": `{}`,
 			"/v1/executions/{id}/data": `{"reason":"x"}`,

@@ -196,7 +196,7 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 		// Fail the only task of type t, so that the query for running tasks no longer finds the type. Only the
 		// in-memory index could list it now, and the index is outdated. Pausing the type must still succeed.
 		env.DeliverFailure("a", "Rejected")
-		env.Post("/v1/types/t/pause", `{"reason":"outage"}`, http.StatusOK, cause)
+		env.Post("/v1/types/t/pause", `{"reason":"outage","early":true}`, http.StatusOK, cause)
 		expect("/v1/types", http.StatusOK, cause)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, `"paused":false`)
 	})

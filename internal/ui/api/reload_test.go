@@ -85,7 +85,7 @@ func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 				t.Errorf("types and their warnings: %q, want %q", got, want)
 			}
 		}
-		if w := env.Post("/v1/types/letter.print/pause", `{"reason":"r"}`, http.StatusOK, ""); strings.Contains(w.Body.String(), "spelling") {
+		if w := env.Post("/v1/types/letter.print/pause", `{"reason":"r","early":true}`, http.StatusOK, ""); strings.Contains(w.Body.String(), "spelling") {
 			t.Error(w.Body)
 		}
 	})
@@ -141,6 +141,6 @@ func TestFollow_FailingFeedMarksEveryListAsStale(t *testing.T) {
 func TestPause_WarnsIfTheIndexIsMissingFromItsExpiries(t *testing.T) {
 	withFailingCatchUp(t, func(_ *testing.T, env *apitest.Env, _ *failingFeed) {
 		schedule(env, "crowd", "t", 210)
-		env.Post("/v1/types/t/pause", `{"reason":"r"}`, http.StatusOK, "waiting tasks")
+		env.Post("/v1/types/t/pause", `{"reason":"r","early":true}`, http.StatusOK, "waiting tasks")
 	})
 }

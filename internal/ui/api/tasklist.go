@@ -18,12 +18,12 @@ const (
 
 // ParseTaskFilter reads the query of GET /v1/tasks, except for its source and limit.
 func ParseTaskFilter(query url.Values) (f tasks.Filter, _ error) {
-	for _, name := range []string{"since", "until", "after"} {
+	for _, name := range []string{"since", "until", "after", "signal"} {
 		if len(query[name]) > 1 {
 			return f, tasks.Invalid.New(name + " is repeated: give it at most once")
 		}
 	}
-	f = tasks.Filter{Types: query["type"], After: query.Get("after"), Limit: taskPageSize}
+	f = tasks.Filter{Types: query["type"], Waiting: query["waiting"], Signal: query.Get("signal"), After: query.Get("after"), Limit: taskPageSize}
 	var labelErr, statusErr, sinceErr, untilErr error
 	f.Labels, labelErr = tasks.ParseLabels(query["label"])
 	f.Statuses, statusErr = tasks.ParseStatuses(query["status"])

@@ -38,7 +38,7 @@ type Tasks struct {
 func (t Tasks) Handler() http.Handler {
 	address := []string{"source", "key", "messageType"}
 	return serveResources([]resource{
-		{path: TaskPath + "s", get: t.withSource(listTasks), query: []string{"source", "label", "status", "type", "since", "until", "limit", "after"}},
+		{path: TaskPath + "s", get: t.withSource(listTasks), query: []string{"source", "label", "status", "type", "waiting", "signal", "since", "until", "limit", "after"}},
 		{path: TaskPath + "s/overview", get: t.withSource(t.overview), query: []string{"source", "period"}},
 		{path: TaskPath, get: t.withTask(getTask), query: address},
 		{path: TaskPath + "/start", post: t.withTask(startTask), postQuery: address},

@@ -53,7 +53,7 @@ func TestTasksOpenAPI_HasTheFieldsOfItsGoTypes(t *testing.T) {
 		case goType.Kind() == reflect.Struct:
 			var names []string
 			for _, field := range reflect.VisibleFields(goType) {
-				if field.Anonymous || field.Tag.Get("json") == "-" { // the fields of an embedded struct follow
+				if field.Anonymous || !field.IsExported() || field.Tag.Get("json") == "-" { // the fields of an embedded struct follow
 					continue
 				}
 				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
@@ -70,6 +70,9 @@ func TestTasksOpenAPI_HasTheFieldsOfItsGoTypes(t *testing.T) {
 	compare("list", schemas["TaskList"], reflect.TypeFor[tasks.Page]())
 	compare("totals", schemas["Totals"], reflect.TypeFor[queues.Totals]())
 	compare("figure", schemas["Figure"], reflect.TypeFor[overview.Figure]())
+	compare("check", schemas["Check"], reflect.TypeFor[overview.Check]())
+	compare("work", schemas["TypeWork"], reflect.TypeFor[overview.TypeWork]())
+	compare("waits", schemas["WaitGroup"], reflect.TypeFor[queues.WaitGroup]())
 	compare("workflow", schemas["Task"].Properties["workflow"], reflect.TypeFor[wire.Workflow]())
 	compare("schedule", schemas["Schedule"], reflect.TypeFor[queues.ScheduleView]())
 	compare("cancellation", schemas["Claim"].Properties["cancellation"], reflect.TypeFor[claim.Cancellation]())

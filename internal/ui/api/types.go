@@ -16,25 +16,25 @@ func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 
 func (srv *Server) setPause(paused bool) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		p, err := readPause(r, paused)
+		p, early, err := readPause(r, paused)
 		if err != nil {
 			return err
 		}
-		v, err := srv.SetPause(r.Context(), p)
+		v, err := srv.SetPause(r.Context(), p, early)
 		return writeResult(w, v, err)
 	}
 }
 
-func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
+func readPause(r *http.Request, paused bool) (_ typestate.Pause, early bool, _ error) {
 	p := typestate.Pause{Type: r.PathValue("type"), Paused: paused, At: time.Now().UTC()}
 	if err := message.CheckHandlerName(p.Type); err != nil {
-		return p, problem{InvalidRequest, err.Error()}
+		return p, false, problem{InvalidRequest, err.Error()}
 	}
-	var body wire.Action
+	var body wire.Pause
 	if err := readBody(r, &body, reasonForm, false); err != nil {
-		return p, err
+		return p, false, err
 	}
 	by, err := operator(r, body.Reason, paused)
 	p.By, p.Reason = by.Name, by.Reason
-	return p, err
+	return p, body.Early, err
 }

@@ -30,7 +30,7 @@ func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {
 		defer follow(env)()
 		env.Post("/v1/types/t/pause", `{}`, 400, "reason is required")
 		env.Post("/v1/types/a+b/resume", ``, 400, "task type contains")
-		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true,"by":"anonymous","reason":"maintenance"`)
+		env.Post("/v1/types/t/pause", `{"reason":"maintenance","early":true}`, 200, `"paused":true,"by":"anonymous","reason":"maintenance"`)
 		if w := env.View("82f3").Waiting; w.Reason != tasks.WaitPaused {
 			t.Errorf("%+v", w)
 		}
@@ -62,7 +62,7 @@ func TestTypes_PauseDoesNotWarnOfTheKeyOfAPolledOperation(t *testing.T) {
 		env.PutClaim("82f3", func(c *claim.Claim) {
 			c.Released, c.Pending.Accepted = true, &journal.Operation{Operation: "https://a.example/1"}
 		})
-		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true`)
+		env.Post("/v1/types/t/pause", `{"reason":"maintenance","early":true}`, 200, `"paused":true`)
 		if v := apitest.Decode[map[string][]wire.TaskType](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {
 			t.Error(v.Warnings)
 		}
@@ -107,11 +107,24 @@ func TestTypes_BreakerOfAnotherSourceHoldsNoExecutionBack(t *testing.T) {
 	})
 }
 
+func TestTypes_PauseRejectsATypeThatNoWorkerHasRegistered(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Fixture.Must(env.Fixture.OpenCosmos("worker").Registrar(registry.Setup{Queue: "tasks", Types: []string{"letter.print"}}, "w", "v1").Renew(t.Context()))
+		env.Post("/v1/types/Letter.print/pause", `{"reason":"r"}`, 409, `"set":"early"`)
+		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, "Letter.print") {
+			t.Errorf("the rejected pause is listed: %s", list)
+		}
+		env.Post("/v1/types/letter.print/pause", `{"reason":"r"}`, 200, `"paused":true`)
+		env.Fleet = func(context.Context) (registry.Fleet, error) { return registry.Fleet{}, context.DeadlineExceeded }
+		env.Post("/v1/types/Letter.print/pause", `{"reason":"r"}`, 200, `"paused":true`)
+	})
+}
+
 func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		defer follow(env)()
 		env.CreateRunning("82f3", 1)
-		env.Post("/v1/types/typo/pause", `{"reason":"r"}`, 200, "spelling")
+		env.Post("/v1/types/typo/pause", `{"reason":"r","early":true}`, 200, "spelling")
 		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); !strings.Contains(list, "spelling") {
 			t.Errorf("the list has no warning: %s", list)
 		}
@@ -119,7 +132,7 @@ func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
 		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, "typo") {
 			t.Errorf("the resumed type is still listed: %s", list)
 		}
-		if w := env.Post("/v1/types/t/pause", `{"reason":"r"}`, 200, "does not extend"); strings.Contains(w.Body.String(), "spelling") {
+		if w := env.Post("/v1/types/t/pause", `{"reason":"r","early":true}`, 200, "does not extend"); strings.Contains(w.Body.String(), "spelling") {
 			t.Errorf("a known type gets the warning: %s", w.Body)
 		}
 	})
@@ -132,7 +145,7 @@ func TestTypes_PauseKnowsTheTypesOfExistingQueues(t *testing.T) {
 		env.Fleet = func(context.Context) (registry.Fleet, error) {
 			return registry.Record{}.With(registry.Entry{Setup: setup, Worker: registry.Worker{LastSeen: time.Now()}}).Fleet(time.Now()), nil
 		}
-		env.Post("/v1/types/shipp/pause", `{"reason":"r"}`, 200, "spelling")
+		env.Post("/v1/types/shipp/pause", `{"reason":"r","early":true}`, 200, "spelling")
 		if w := env.Post("/v1/types/ship/pause", `{"reason":"r"}`, 200, `"paused":true`); strings.Contains(w.Body.String(), "spelling") {
 			t.Errorf("a registered type gets the warning: %s", w.Body)
 		}
@@ -166,7 +179,7 @@ func TestPause_CountsAWorkflowsLimitsFromItsLastWait(t *testing.T) {
 		env.PutClaim("82f3", apitest.AwaitsApproval)
 		time.Sleep(25 * 24 * time.Hour)
 		notAfter := env.Claim("82f3").NotAfter
-		if w := env.Post("/v1/types/t/pause", `{"reason":"r"}`, 200, notAfter.Format(time.RFC3339)); strings.Contains(w.Body.String(), "reaches its notAfter") {
+		if w := env.Post("/v1/types/t/pause", `{"reason":"r","early":true}`, 200, notAfter.Format(time.RFC3339)); strings.Contains(w.Body.String(), "reaches its notAfter") {
 			t.Errorf("the warning is 26 days early: %s", w.Body)
 		}
 		if v := env.View("82f3"); !v.NotAfter.Equal(notAfter) {

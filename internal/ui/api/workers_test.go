@@ -29,7 +29,7 @@ func TestWorkers_NameTheTypesThatWaitWithoutAWorker(t *testing.T) {
 		env.CreatePrint("letter")
 		env.Post("/v1/executions", `{"type":"later","payload":{},"runAt":"`+time.Now().Add(24*time.Hour).Format(time.RFC3339)+`"}`, http.StatusCreated, "")
 		env.Post("/v1/executions", `{"type":"paused","payload":{}}`, http.StatusCreated, "")
-		env.Post("/v1/types/paused/pause", `{"reason":"maintenance"}`, http.StatusOK, "")
+		env.Post("/v1/types/paused/pause", `{"reason":"maintenance","early":true}`, http.StatusOK, "")
 		expect(time.Minute, "[]")
 		expect(time.Minute, "[letter.print]")
 

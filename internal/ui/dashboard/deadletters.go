@@ -93,6 +93,9 @@ type deadLettersPage struct {
 // Tabs returns the links between the views of the page's source.
 func (p deadLettersPage) Tabs() sourceTabs { return sourceTabs{p.Source, deadLettersPath} }
 
+// Signals returns the groups of tasks that wait for a signal.
+func (p deadLettersPage) Signals() waitGroups { return waitGroups{p.Source, p.Waits.Groups} }
+
 // Filtered reports whether any field of the filter is set.
 func (p deadLettersPage) Filtered() bool { return len(executions.Query(p.Filter)) > 0 }
 

@@ -108,6 +108,9 @@ func (s *Server) submitTask(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	result := url.Values{"key": {r.URL.Query().Get("key")}}
+	if actionOf(r) == "erase" { // the key may no longer lead to the task
+		result.Set("key", r.URL.Query().Get("claim"))
+	}
 	if a.done != "" || a.warnings != nil {
 		result.Set("action", a.id())
 	}

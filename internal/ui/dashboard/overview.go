@@ -114,7 +114,7 @@ func withBacklog(o catalog.Overview) (totals catalog.Counts, types []catalog.Typ
 // controlType pauses or resumes a task type.
 func (s *Server) controlType(w http.ResponseWriter, r *http.Request) {
 	path := "/v1/types/" + url.PathEscape(r.PostForm.Get("type")) + "/" + actionOf(r)
-	if err := s.call(r, path, wire.Action{Reason: r.PostForm.Get("reason")}, &wire.TaskType{}); err != nil {
+	if err := s.call(r, path, wire.Pause{Reason: r.PostForm.Get("reason"), Early: r.PostForm.Has("early")}, &wire.TaskType{}); err != nil {
 		s.renderError(w, r, overviewPath, err)
 		return
 	}

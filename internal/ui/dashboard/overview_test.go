@@ -32,7 +32,7 @@ func TestPages_WorkWhileTheIndexCannotCatchUp(t *testing.T) {
 		expect("/", http.StatusServiceUnavailable, cause)
 		expect("/workers", http.StatusOK, cause)
 		expect("/overview", http.StatusServiceUnavailable, cause, `action="/types/pause"`, "!No executions", "!Throughput")
-		d.do(http.MethodPost, "/types/pause", url.Values{"type": {"t"}, "reason": {"outage"}})
+		d.do(http.MethodPost, "/types/pause", url.Values{"type": {"t"}, "reason": {"outage"}, "early": {"yes"}})
 		expect("/overview", http.StatusServiceUnavailable, "t is paused", `action="/types/resume"`)
 	})
 }

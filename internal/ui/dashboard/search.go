@@ -25,7 +25,7 @@ type search struct{ url.Values }
 // searchOf reads a query. An earlier form had a label's name and value in two fields, and its addresses still work.
 func searchOf(form url.Values) search {
 	q := search{url.Values{}}
-	for _, name := range []string{"source", "label", "status", "type", "since", "until"} {
+	for _, name := range []string{"source", "label", "status", "type", "waiting", "signal", "since", "until"} {
 		for _, value := range form[name] {
 			if value != "" {
 				q.Add(name, value)

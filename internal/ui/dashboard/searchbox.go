@@ -10,13 +10,16 @@ import (
 	"oneeffect/internal/tasks/queues"
 )
 
-// nextLabel matches the start of a further label in the search box.
-var nextLabel = regexp.MustCompile(`\s+([A-Za-z]\w*=)`)
+// afterComma and afterSpace match the start of a further label in the search box.
+var afterComma, afterSpace = regexp.MustCompile(`[\s,]+([A-Za-z]\w*=)`), regexp.MustCompile(`\s+([A-Za-z]\w*=)`)
 
-// labelReadings returns the valid ways to read the search box's text as labels. "a=1 b=2" is usually two labels, but
-// may be one whose value is "1 b=2".
+// labelReadings returns the valid ways to read the search box's text as labels. "a=1, b=2" is usually two labels, but
+// the value of a may be "1," or "1, b=2".
 func labelReadings(text string) (readings [][]string) {
-	for _, labels := range [][]string{strings.Split(nextLabel.ReplaceAllString(strings.TrimSpace(text), "\n$1"), "\n"), {text}} {
+	split := func(next *regexp.Regexp) []string {
+		return strings.Split(next.ReplaceAllString(strings.TrimSpace(text), "\n$1"), "\n")
+	}
+	for _, labels := range [][]string{split(afterComma), split(afterSpace), {text}} {
 		for i, label := range labels {
 			if name, value, ok := strings.Cut(label, "="); ok {
 				labels[i] = strings.ToLower(strings.TrimSpace(name)) + "=" + strings.TrimSpace(value)

@@ -47,6 +47,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/fleet/registry"
@@ -86,7 +87,8 @@ type Server struct {
 	board      *overview.Board
 	templates  *template.Template
 	files      http.Handler
-	version    string // the assets' digest, which is part of their paths
+	submitted  atomic.Bool // the orchestrator is known to have an execution
+	version    string      // the assets' digest, which is part of their paths
 }
 
 // New returns a dashboard server for the orchestrator's API, for existing queues, or for both.
@@ -243,7 +245,7 @@ type layout struct {
 	User         string // empty without authentication
 	CanOperate   bool   // may cancel, replay and resolve
 	CanSubmit    bool   // may start a task
-	Orchestrator bool   // the dashboard has pages for executions
+	Orchestrator bool   // the page links to those for executions
 	HasSources   bool   // the dashboard has pages for existing queues
 	SignOut      string
 	Section      string // the current navigation entry
@@ -262,7 +264,7 @@ func (s *Server) layout(r *http.Request, title, section string) layout {
 	if caller.May(api.Read) {
 		f.Alarms = s.board.Alarms(r.Context())
 	}
-	f.CanSubmit, f.Orchestrator, f.HasSources = caller.May(api.Submit), s.opts.API != nil, s.opts.Queues != nil
+	f.CanSubmit, f.Orchestrator, f.HasSources = caller.May(api.Submit), s.showsOrchestrator(r), s.opts.Queues != nil
 	if caller.Name != api.Anonymous {
 		f.User, f.SignOut = cmp.Or(caller.UserName, caller.Name), s.opts.SignOut
 	}

@@ -55,8 +55,56 @@ func (p sourceOverviewPage) Refresh() time.Duration {
 
 // Checked returns when the oldest finished search for what needs a person started.
 func (p sourceOverviewPage) Checked() time.Time {
-	finished := slices.DeleteFunc(p.Searches(), func(f overview.NamedFigure) bool { return f.AsOf.IsZero() })
-	return slices.MinFunc(finished, func(a, b overview.NamedFigure) int { return a.AsOf.Compare(b.AsOf) }).AsOf // Holds is never pending
+	oldest := p.Now
+	for _, c := range p.Conditions {
+		if !c.AsOf.IsZero() && c.AsOf.Before(oldest) {
+			oldest = c.AsOf
+		}
+	}
+	return oldest
+}
+
+// Gaps returns the names of the incomplete searches, by the cause. One failure usually affects many.
+func (p sourceOverviewPage) Gaps() map[string][]string {
+	gaps := map[string][]string{}
+	for _, c := range p.Conditions {
+		cause := c.Problem
+		switch {
+		case cause != "":
+		case c.AsOf.IsZero():
+			cause = "it has not finished yet"
+		case c.Incomplete && c.Count == 0:
+			cause = "it has found none, but it reached its limit or is out of date"
+		default:
+			continue
+		}
+		gaps[cause] = append(gaps[cause], c.Name)
+	}
+	return gaps
+}
+
+// shownShare is a figure in the table of unfinished tasks.
+type shownShare struct {
+	overview.Share
+	Name, Link string
+}
+
+// Shares returns the figures of one type, each with the address of its tasks.
+func (p sourceOverviewPage) Shares(w overview.TypeWork) []shownShare {
+	all := []shownShare{{w.Running, "Running", ""}, {w.Retrying, "Retrying", ""}, {w.Waiting, "Waiting", ""}, {w.Held, "Held", ""}}
+	for i, s := range all {
+		all[i].Link = search{url.Values{"waiting": s.Waiting}}.With("source", p.Source.Name(), "status", string(tasks.Running), "type", w.Type)
+	}
+	return all
+}
+
+// Signals returns the groups of tasks that wait for a signal.
+func (p sourceOverviewPage) Signals() waitGroups { return waitGroups{p.Source.Name(), p.WaitGroups} }
+
+// waitGroups is the data of the template "wait-groups".
+type waitGroups struct {
+	Source string
+	Groups []queues.WaitGroup
 }
 
 // Tabs returns the links between the views of the page's source.

@@ -39,6 +39,8 @@ type sourcesPage struct {
 	overview.Held
 	Counts overview.Counts
 	Types  []string
+
+	registered []string // also those of the orchestrator's workers
 }
 
 // Refresh returns how long a browser waits before it reloads the page.
@@ -53,7 +55,7 @@ func refreshAfter(counting bool) time.Duration {
 
 // MayExist reports whether some worker may handle the task type, judging by the workers' registrations.
 func (p sourcesPage) MayExist(taskType string) bool {
-	return p.Orchestrator || len(p.Types) == 0 || slices.Contains(p.Types, taskType)
+	return len(p.registered) == 0 || slices.Contains(p.registered, taskType)
 }
 
 func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
@@ -71,6 +73,7 @@ func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
 	if data.Held = overview.HeldOf(states, fleet, func(string) bool { return true }); err != nil {
 		data.Problem = &problem{Status: http.StatusBadGateway, Title: "Paused types are not shown", Detail: err.Error()}
 	}
+	data.registered = fleet.Types()
 	data.Counts = s.board.Counts(r.Context(), sources)
 	for _, source := range sources {
 		data.Types = append(data.Types, source.Types()...)
@@ -89,7 +92,7 @@ func (s *Server) setPause(w http.ResponseWriter, r *http.Request) {
 		err = tasks.CheckReason(reason, true)
 	}
 	if err == nil {
-		err = s.opts.Queues.SetPause(r.Context(), taskType, paused, reason)
+		err = s.opts.Queues.SetPause(r.Context(), taskType, paused, r.PostForm.Has("early"), reason)
 	}
 	if err != nil {
 		s.renderError(w, r, sourcesPath, err)
@@ -111,8 +114,30 @@ func (s *Server) leadsWithSources(r *http.Request) bool {
 	if !wantsHTML(r) || r.URL.RawQuery != "" {
 		return false
 	}
+	return s.hasOwnSource(r)
+}
+
+// hasOwnSource reports whether the user may have a source that is not a sample.
+func (s *Server) hasOwnSource(r *http.Request) bool {
 	sources, err := s.opts.Queues.Sources(r.Context())
 	return err != nil || slices.ContainsFunc(sources, func(s *queues.Source) bool { return !s.Sample })
+}
+
+// showsOrchestrator reports whether pages link to the orchestrator. "oneeffect dev" always runs one, which a user with
+// a source of their own does not meet until they submit an execution.
+func (s *Server) showsOrchestrator(r *http.Request) bool {
+	if s.opts.API == nil || s.opts.Queues == nil || s.submitted.Load() || !s.hasOwnSource(r) {
+		return s.opts.API != nil
+	}
+	var page tasks.ExecutionPage
+	err := s.call(r, "/v1/executions?limit=1", nil, &page)
+	if err == nil && len(page.Executions) == 0 && page.Next != "" { // those older than the index
+		err = s.call(r, page.Next, nil, &page)
+	}
+	if len(page.Executions) > 0 {
+		s.submitted.Store(true)
+	}
+	return err != nil || s.submitted.Load()
 }
 
 // routeQueues serves the pages of existing queues. It returns false for any other request.
@@ -125,7 +150,7 @@ func (s *Server) routeQueues(w http.ResponseWriter, r *http.Request) bool {
 		s.home(w, r)
 	case get && path == sourceOverviewPath:
 		s.sourceOverview(w, r, r.URL.Query().Get("source"))
-	case get && (path == sourcesPath || s.opts.API == nil && path == deadLettersPath && r.URL.Query().Get("source") == ""):
+	case get && (path == sourcesPath || path == deadLettersPath && r.URL.Query().Get("source") == "" && !s.showsOrchestrator(r)):
 		s.sources(w, r)
 	case get && path == sourceTasksPath:
 		s.searchTasks(w, r)

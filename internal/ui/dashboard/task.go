@@ -213,7 +213,15 @@ func (t task) LeftBehind() string {
 	return strings.Join(facts, " ")
 }
 
-// Replays returns the entries of the task's history that record a replay.
-func (t task) Replays() []tasks.Note {
-	return slices.DeleteFunc(slices.Clone(t.History), func(n tasks.Note) bool { return !strings.HasPrefix(n.What, "replayed") })
+// Actions returns the entries of the task's history that record a replay or a resolve.
+func (t task) Actions() []tasks.Note {
+	return slices.DeleteFunc(slices.Clone(t.History), func(n tasks.Note) bool {
+		return !strings.HasPrefix(n.What, "replayed") && !strings.HasPrefix(n.What, "resolved")
+	})
+}
+
+// RetriesByItself reports whether the task waits for its next try, and has not lost its message.
+func (t task) RetriesByItself() bool {
+	return t.Waiting != nil && t.Waiting.Reason == tasks.WaitRetrying &&
+		!slices.ContainsFunc(t.Forms(), func(f stepForm) bool { return f.When == advice.Overdue })
 }

@@ -47,6 +47,8 @@ var templateFuncs = template.FuncMap{
 	"attemptsOf":   tasks.AttemptsOf,
 	"describeSent": wire.Describe,
 	"join":         strings.Join,
+	"capital":      capital,
+	"zoned":        zoned,
 	"sentence":     sentence,
 	"arrowClass":   arrowClass,
 	"pretty": func(value []byte) string {
@@ -80,7 +82,18 @@ func timeAs(layout string) func(time.Time) string {
 }
 
 // sentence turns the text of a Go error into a sentence, with a capital letter and a full stop.
-func sentence(text string) string {
+func sentence(text string) string { return capital(strings.TrimSuffix(text, ".")) + "." }
+
+func capital(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
-	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
+	return string(unicode.ToUpper(first)) + text[size:]
+}
+
+// zoned formats a scheduled time in UTC, as its key has it, and in its schedule's zone.
+func zoned(t time.Time, zone string) string {
+	text := t.UTC().Format("Mon " + time.DateTime + " UTC")
+	if in, err := time.LoadLocation(zone); err == nil && in != time.UTC {
+		text += " (" + t.In(in).Format("Mon 15:04") + " in " + zone + ")"
+	}
+	return text
 }

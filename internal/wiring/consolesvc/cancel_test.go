@@ -146,6 +146,7 @@ func (c *console) sendOrder(m azservicebus.Message) {
 func TestEarlyCancelForm_StopsAMessageThatIsWaiting(t *testing.T) {
 	withConsole(t, func(c *console) {
 		c.fixed.Store(true)
+		time.Sleep(time.Second) // wait for the worker to register
 		c.request("/sources/pause", url.Values{"type": {"ship"}, "reason": {"outage"}})
 		time.Sleep(10 * time.Second)
 		c.sendOrder(azservicebus.Message{Subject: new("OrderPlaced")})

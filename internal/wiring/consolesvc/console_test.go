@@ -64,9 +64,10 @@ func (c *carrier) ship(_ context.Context, call handler.Call) handler.Outcome {
 type console struct {
 	*fixture.Fixture
 	carrier
-	t     *testing.T
-	conns process.Connections
-	pages http.Handler
+	t      *testing.T
+	conns  process.Connections
+	pages  http.Handler
+	queues *consolesvc.Queues
 
 	stopWorker func()
 }
@@ -78,6 +79,8 @@ func withConsole(t *testing.T, test func(*console)) {
 	entities.AddQueue("orders", false)
 	entities.AddQueue("retry", false)
 	entities.AddQueue("approvals", false)
+	entities.AddQueue("sessions", false)
+	entities.Queues[len(entities.Queues)-1].RequiresSession = true
 	entities.AddSubscription("shop", "stock")
 	fixture.Run(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: entities.Config}}, func(t *testing.T, f *fixture.Fixture) {
 		c := &console{Fixture: f, t: t, conns: services.Open(f, "console")}
@@ -86,7 +89,7 @@ func withConsole(t *testing.T, test func(*console)) {
 		server, err := queues.Dashboard()
 		f.Must(err)
 		f.Go(server.Run)
-		c.pages = server.Handler()
+		c.pages, c.queues = server.Handler(), queues
 		test(c)
 	})
 }
@@ -159,9 +162,10 @@ func (c *console) expectEffects(want int32) {
 func TestConsole_PausesAWorkerOnAnExistingQueue(t *testing.T) {
 	withConsole(t, func(c *console) {
 		c.fixed.Store(true)
+		time.Sleep(time.Second) // wait for the worker to register
 		c.expect(c.request("/sources/pause", url.Values{"type": {"ship"}}), "reason is required")
 		c.request("/sources/pause", url.Values{"type": {"ship"}, "reason": {"outage"}})
-		c.request("/sources/pause", url.Values{"type": {"shpi"}, "reason": {"typo"}})
+		c.request("/sources/pause", url.Values{"type": {"shpi"}, "reason": {"typo"}, "early": {"yes"}})
 		time.Sleep(10 * time.Second)
 		c.send("orders", `{"id":1}`)
 		c.expectEffects(0)

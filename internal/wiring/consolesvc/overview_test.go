@@ -55,7 +55,7 @@ func TestOverview_IsTheFirstPageOfAnOnlySource(t *testing.T) {
 		c.expect(c.request(ordersOverview+"&period=1y", nil), "(400)", "1h or 24h")
 		c.awaitApproval()
 		c.expect(c.request("/", nil), `id="sources"`, `href="/sources/overview?source=approvals"`)
-		c.expect(c.request("/sources/overview?source=approvals", nil), allClear, `#waiting"><strong>1<`)
+		c.expect(c.request("/sources/overview?source=approvals", nil), allClear, `#waiting">Waiting for a signal: 1<`)
 	})
 }
 
@@ -230,7 +230,7 @@ func TestOverview_LimitsTheTasksThatWaitForAHandler(t *testing.T) {
 			put(fmt.Sprint(i), 1)
 		}
 		time.Sleep(time.Minute)
-		c.expect(c.request(ordersOverview, nil), needsPerson, `id="parked"><h3>at least `, "no-handler: deploy one")
+		c.expect(c.request(ordersOverview, nil), needsPerson, `id="parked"><h3>150 `, "no-handler: deploy one")
 	})
 }
 
@@ -241,16 +241,8 @@ func TestOverview_IncompleteSearchIsNoAllClear(t *testing.T) {
 		withConsole(t, func(c *console) {
 			time.Sleep(time.Minute)
 			c.Arm(control.Rule{Match: queries, Do: "answer", Status: http.StatusForbidden})
-			c.expect(c.request(ordersOverview, nil), unchecked, "overdue tasks is incomplete", "wait for a handler is incomplete", "cannot be counted", "403", `!id="completed"`)
+			c.expect(c.request(ordersOverview, nil), unchecked, "overdue tasks is incomplete", "tasks that wait for a handler; failing task types", "cannot be counted", "403", `!id="completed"`)
 			c.expect(c.routes()(200, overviewRoute, ""), `"attention":"unknown"`, `"totalsProblem"`, `!"totals"`)
-		})
-	})
-	t.Run("workers unread", func(t *testing.T) {
-		withConsole(t, func(c *console) {
-			time.Sleep(time.Minute)
-			reads := control.Match{Service: "cosmos", Operation: "read", Client: "console"}
-			c.Arm(control.Rule{Match: reads, Do: "delay", Delay: control.Duration(2100 * time.Millisecond)})
-			c.expect(c.routes()(200, overviewRoute, ""), `"attention":"unknown"`, `"holds":{"count":0,"incomplete":true`)
 		})
 	})
 	t.Run("unfinished", func(t *testing.T) {

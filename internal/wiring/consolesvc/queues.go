@@ -23,6 +23,7 @@ import (
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/queues"
 	"oneeffect/internal/wiring/process"
 )
@@ -122,9 +123,14 @@ func (q *Queues) States(ctx context.Context) (typestate.States, error) {
 }
 
 // SetPause pauses or resumes a task type on every worker that uses the database.
-func (q *Queues) SetPause(ctx context.Context, taskType string, paused bool, reason string) error {
+func (q *Queues) SetPause(ctx context.Context, taskType string, paused, early bool, reason string) error {
 	if q.Hosted {
 		if err := q.checkOwnType(ctx, taskType); err != nil {
+			return err
+		}
+	} else if paused && !early {
+		fleet, unread := q.Cosmos.Fleet(ctx)
+		if err := tasks.CheckPause(fleet, taskType); err != nil && unread == nil {
 			return err
 		}
 	}

@@ -14,8 +14,10 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"
+	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/shape"
 	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/message"
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/internal/wiring/workersvc"
@@ -29,10 +31,14 @@ func (c *console) putLabelled(key, account string, status claim.Status) {
 
 func (c *console) putWithLabels(key string, status claim.Status, labels map[string]string) {
 	id := decoder.ClaimID("orders", "", key)
-	_, err := c.conns.Cosmos.Claims().Record(id).Create(c.Context(), claim.Claim{
+	stored := claim.Claim{
 		ID: id, Status: status, TaskType: "ship", Run: 1, Fence: 1, TTL: 30 * 86400, Keep: 30 * 86400, Version: 1, Released: true,
 		Origin: &claim.Origin{Consumer: "orders", Key: key}, Labels: labels,
-	})
+	}
+	if status == claim.StatusFailed {
+		stored.Failure = &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone}
+	}
+	_, err := c.conns.Cosmos.Claims().Record(id).Create(c.Context(), stored)
 	c.Must(err)
 }
 
@@ -205,7 +211,7 @@ func TestSource_LinksToEveryWaitingTaskAndDeadLetter(t *testing.T) {
 			bodies = append(bodies, fmt.Sprintf(`{"id":"task-%d"}`, i))
 		}
 		c.send("approvals", bodies...)
-		c.expectPages(c.follow(c.request("/dead-letters?source=approvals", nil), "List all running tasks"), `>task-\d+<`, 51)
+		c.expectPages(c.follow(c.request("/dead-letters?source=approvals", nil), "List all that wait for a signal"), `>task-\d+<`, 51)
 
 		for i := range 51 {
 			c.send("orders", fmt.Sprintf(`{"id":"same","attempt":%d}`, i))

@@ -43,6 +43,8 @@ type Health struct {
 	mu         sync.Mutex
 	deliveries streak // the failed deliveries since the last successful one
 	retries    streak // failures of messages that had failed before; reset when a delivery finishes work
+
+	outbox outboxAge
 }
 
 // streak is a series of failed deliveries.

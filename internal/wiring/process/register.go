@@ -58,7 +58,7 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	draining, drained := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	background.Go(func() {
-		for message.Pause(ctx, wait) == nil {
+		for health.outbox.await(ctx, wait, registrar.SetOutboxAge) == nil {
 			if health.CheckSend != nil {
 				registrar.SetSendCheck(health.CheckSend(ctx))
 			}

@@ -77,6 +77,7 @@ func (s *Service) runSQLOutboxes(ctx context.Context) (stop func()) {
 				mu.Lock()
 				defer mu.Unlock()
 				ages[i], unsent[i] = age, rows
+				s.health.SetOutboxAge(slices.Max(ages))
 				gauge.Record(ctx, slices.Max(ages).Seconds(), series)
 				s.health.UnsentRows.Store(new(slices.Concat(unsent...)))
 			}})

@@ -31,8 +31,8 @@ func measureSearches(t *testing.T, table *measure.Table, scale int) {
 func (q *agedQueue) measureLists() {
 	source := q.source()
 	q.addUnits("list the approvals", q.meter(func() {
-		if waiting, more, err := source.Waiting(q.Context(), 50); len(waiting) != agedApprovals || more || err != nil {
-			q.t.Errorf("%d approvals, more=%t: %v", len(waiting), more, err)
+		if waiting, err := source.Waiting(q.Context(), tasks.Filter{Limit: 50}); len(waiting.Tasks) != agedApprovals || waiting.More || err != nil {
+			q.t.Errorf("%d approvals, more=%t: %v", len(waiting.Tasks), waiting.More, err)
 		}
 	}))
 	q.addUnits("list one type", q.meter(func() {

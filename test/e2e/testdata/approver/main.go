@@ -1,7 +1,8 @@
-// Command approver is a worker whose workflow waits for an approval, and returns it.
+// Command approver is a worker whose workflow waits for an approval, and returns it. A payload with "loop" waits for "stop" instead.
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"log"
@@ -24,6 +25,9 @@ func main() {
 	}
 	w := oneeffect.NewWorker(cfg)
 	oneeffect.HandleWorkflow(w, "refund", func(wf *oneeffect.Workflow[json.RawMessage]) (approval, error) {
+		if bytes.Contains(wf.Payload, []byte(`"loop"`)) {
+			return oneeffect.WaitForSignal[approval](wf, "stop", 30*time.Minute)
+		}
 		wf.SetProgress(wf.Payload)
 		return oneeffect.WaitForSignal[approval](wf, "approval", time.Hour)
 	})
