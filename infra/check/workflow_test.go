@@ -16,7 +16,7 @@ func traceWorkflow(t *testing.T, d deployment) {
 	s.start("worker", "worker")
 	s.submit("82f3", "order.place", "{}")
 
-	slept := s.awaitRecord("handled", "task", "82f3", "verdict", "busy", "effect", "partial", "outcome", "applied", "step", "register")
+	slept := s.awaitRecord("handled", "task", "82f3", "verdict", "busy", "effect", "applied", "step", "register")
 	_, err := s.request("POST", s.api()+"/82f3/signals/approval", "true", s.token())
 	must(t, err)
 	s.control("clock", `{"jump":"2m"}`)

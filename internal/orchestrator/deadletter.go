@@ -56,7 +56,7 @@ func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution
 		return err
 	}
 	// The dead letter has no failed execution whose history could record the discard, so log it.
-	s.o.Log.LogAttrs(ctx, slog.LevelWarn, "operation", slog.String("operation", "discard"), slog.String("task", t.ExecutionID),
+	s.o.Log.LogAttrs(ctx, slog.LevelWarn, "operation", slog.String("operation", "discard"), slog.String("task", t.ExecutionID), slog.String("type", t.Type),
 		slog.String("message", t.MessageID), slog.Int64("sequence", t.Sequence), slog.String("by", by.Name), slog.String("reason", by.Reason))
 	return nil
 }

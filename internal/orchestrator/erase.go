@@ -193,7 +193,7 @@ func (o *Orchestrator) purge(ctx context.Context, erased []execution.Execution) 
 	for _, e := range erased {
 		p.Scope = append(p.Scope, e.ExecutionID)
 	}
-	task := slog.String("task", erased[len(erased)-1].ID)
+	task := slog.Group("", "task", erased[len(erased)-1].ID, "type", erased[len(erased)-1].Type)
 	p.OnProgress = func(peeked int) {
 		o.Log.LogAttrs(ctx, slog.LevelInfo, "searching for the messages of an erased task", task, slog.Int("peeked", peeked))
 	}

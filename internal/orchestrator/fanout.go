@@ -18,7 +18,8 @@ func (o *Orchestrator) fanOut(ctx context.Context, parent execution.Execution, e
 	defer cancel()
 	_ = concurrency.ForEach(len(entries), dispatchConcurrency, func(i int) error {
 		if err := o.startChild(ctx, parent, entries[i]); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entries[i].Child), slog.Any("err", err))
+			child, _ := parent.NewChild(entries[i].Child) // if that fails, so has startChild
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entries[i].Child), slog.String("type", child.Type), slog.Any("err", err))
 		}
 		return nil
 	})

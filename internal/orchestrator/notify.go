@@ -115,7 +115,7 @@ func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 		err = o.publishNotice(ctx, n.entry, n.subject)
 	}
 	if err != nil && ctx.Err() == nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", n.entry.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", n.entry.ExecutionID), slog.String("type", n.subject.taskType), slog.Any("err", err))
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	_, err := o.deliverSignal(ctx, current, entry)
 	if _, rejected := errors.AsType[tasks.Error](err); rejected {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "signal dropped", slog.String("task", entry.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "signal dropped", slog.String("task", entry.ExecutionID), slog.String("type", current.Execution.Type), slog.Any("err", err))
 		return nil
 	}
 	return err

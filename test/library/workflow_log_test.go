@@ -21,16 +21,16 @@ func TestWorkflow_LogsTheEffectOfEachDelivery(t *testing.T) {
 		after func(*flow) error // what the workflow does after the charge
 		want  string            // the expected log attributes of each delivery
 	}{
-		"sleeps": {func(wf *flow) error { wf.Sleep("pause", time.Hour); return nil }, "effect=partial outcome=applied step=charge;"},
+		"sleeps": {func(wf *flow) error { wf.Sleep("pause", time.Hour); return nil }, "effect=applied step=charge;"},
 		"ignores a rejection": {func(wf *flow) error {
 			_, _ = oneeffect.RunStep(wf, "mail", idempotent, post("rejected"))
 			return nil
-		}, "effect=partial outcome=none step=mail"},
+		}, `effect="not applied" step=mail`},
 		"reads": {func(wf *flow) error {
 			_, err := oneeffect.RunStep(wf, "quote", oneeffect.ReadOnly(), post("quote"))
 			return err
 		}, "effect=applied step=charge"},
-		"sleeps and fails": {func(wf *flow) error { wf.Sleep("pause", time.Hour); return errors.New("no") }, "effect=partial outcome=applied step=charge;effect=partial"},
+		"sleeps and fails": {func(wf *flow) error { wf.Sleep("pause", time.Hour); return errors.New("no") }, "effect=applied step=charge;"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
@@ -50,7 +50,7 @@ func TestWorkflow_LogsTheEffectOfEachDelivery(t *testing.T) {
 			var effects []string
 			for line := range strings.Lines(log.String()) {
 				if strings.Contains(line, "msg=handled") {
-					effects = append(effects, regexp.MustCompile(`effect=\S+( outcome=\S+)?( step=\S+)?`).FindString(line))
+					effects = append(effects, regexp.MustCompile(`effect=("[^"]+"|\S+)( step=\S+)?`).FindString(line))
 				}
 			}
 			if got := strings.Join(effects, ";"); got != test.want {

@@ -191,10 +191,22 @@ func (d *lockedMessage) logSettlement(ctx context.Context, log *slog.Logger, a d
 	log.LogAttrs(ctx, level, "settled", attributes...)
 }
 
+// loggedType is read when a line is logged, because a lock's renewal starts before the message is decoded.
+type loggedType struct{ *delivery.TaskType }
+
+// LogValue returns the type, or a value that a log omits.
+func (t loggedType) LogValue() slog.Value {
+	if name := t.Load(); name != nil {
+		return slog.StringValue(*name)
+	}
+	return slog.GroupValue()
+}
+
 // logAttrs returns the log attributes that identify the delivery.
 func (d *lockedMessage) logAttrs() []slog.Attr {
 	attrs := []slog.Attr{
 		slog.String("task", d.CorrelationID),
+		slog.Any("type", loggedType{&d.taskType}),
 		slog.String("message", d.MessageID),
 		slog.Int("delivery", d.Count),
 	}

@@ -19,6 +19,7 @@ import (
 type lockedMessage struct {
 	delivery.Delivery
 	slot         concurrency.Slot
+	taskType     delivery.TaskType
 	sdk          *azservicebus.ReceivedMessage
 	link         *link   // nil in a session
 	linkFailures int64   // the value of link.generation when the message arrived
@@ -71,6 +72,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		Received:      receivedAt,
 		Shutdown:      r.shutdown,
 	}}
+	d.TaskType = &d.taskType
 	if d.Count > 1 && d.RedeliveredAt.IsZero() {
 		d.RedeliveredAt = nullable.Value(m.EnqueuedTime)
 	}

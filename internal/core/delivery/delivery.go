@@ -81,6 +81,7 @@ type Delivery struct {
 
 	Message  Encoder           // the whole message
 	Slot     *concurrency.Slot // lets the handler free its concurrency slot; may be nil
+	TaskType *TaskType         // lets the handler name the task's type; may be nil
 	Shutdown <-chan struct{}   // closed when the process is asked to stop; may be nil
 }
 

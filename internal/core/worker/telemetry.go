@@ -32,7 +32,7 @@ const (
 	attrType       = attribute.Key("oneeffect.task_type")
 	attrOutcome    = attribute.Key("oneeffect.outcome")
 	attrStatus     = attribute.Key("oneeffect.status")
-	attrEffect     = attribute.Key("oneeffect.effect")
+	attrEffect     = attribute.Key("oneeffect.task_effect")
 )
 
 // Counters are the worker's metrics. The zero value counts nothing.
@@ -199,7 +199,7 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 		attrs = append(attrs, slog.String("reason", s.Reason))
 	}
 	attrs = append(attrs, slog.Duration("took", time.Since(a.delivery.Received)))
-	attrs = a.appendEffect(attrs, state, s)
+	attrs = a.appendEffects(attrs, state, s)
 	if a.called.Step != "" && (a.flow != nil || len(a.handler.Steps) > 1) {
 		attrs = append(attrs, slog.String("step", a.called.Step))
 	}
@@ -237,28 +237,27 @@ func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Ou
 	}
 }
 
-// appendEffect adds the task's effect, as taskctl shows it, if the delivery has made a call or dead-letters a failed task.
-// It adds the outcome of that call, in the same words, if that is not the same.
-func (a *attempt) appendEffect(attrs []slog.Attr, state claim.State, s delivery.Settlement) []slog.Attr {
-	outcome, effect := a.outcome(), ""
-	if outcome == handler.NotApplied.String() {
-		outcome = journal.EffectNone
+// appendEffects adds the effect of the delivery's newest call, and that of the whole task as taskctl shows it. The
+// latter is for a delivery that has made a call, or dead-letters a failed task.
+func (a *attempt) appendEffects(attrs []slog.Attr, state claim.State, s delivery.Settlement) []slog.Attr {
+	call, task := a.effect(), ""
+	if c := &state.Claim; c.Status != "" && (call != "" || state.Kind == claim.Failed && s.Action == delivery.DeadLetter) {
+		task = c.Effect()
+		attrs = append(attrs, slog.String("taskEffect", task))
 	}
-	if c := &state.Claim; c.Status != "" && (outcome != "" || state.Kind == claim.Failed && s.Action == delivery.DeadLetter) {
-		effect = c.Effect()
-		attrs = append(attrs, slog.String("effect", effect))
-	}
-	if outcome != "" && outcome != effect {
-		attrs = append(attrs, slog.String("outcome", outcome))
+	// A reader would take a dead letter that is "not applied" as safe to send again.
+	misleads := call == handler.NotApplied.String() && task == journal.EffectUnknown && s.Action == delivery.DeadLetter
+	if call != "" && !misleads {
+		attrs = append(attrs, slog.String("effect", call))
 	}
 	return attrs
 }
 
-// outcome returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That distinguishes
+// effect returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That distinguishes
 // a delivery that did the work from a duplicate, since both are logged as "done".
 // a.decision holds the attempt's last outcome. If that may belong to a sleep, a skipped step or the end of a workflow
-// function, outcome uses the recorded call (a.called) instead.
-func (a *attempt) outcome() string {
+// function, effect uses the recorded call (a.called) instead.
+func (a *attempt) effect() string {
 	switch d := &a.decision; {
 	case d.Outcome == 0,
 		d.Outcome == handler.NotApplied && a.called.Effect == handler.Applied.String(),

@@ -51,9 +51,9 @@ func TestTrace_DuplicateLinksToOriginal(t *testing.T) {
 		}
 		want := map[string]int64{
 			"oneeffect.worker.claims oneeffect.outcome=granted": 1, "oneeffect.worker.claims oneeffect.outcome=done": 1,
-			"oneeffect.worker.deliveries oneeffect.settlement=complete,oneeffect.verdict=done":                 2,
-			"oneeffect.worker.tasks oneeffect.effect=applied,oneeffect.status=COMPLETED,oneeffect.task_type=t": 1,
-			"oneeffect.worker.attempt.duration oneeffect.task_type=t":                                          1,
+			"oneeffect.worker.deliveries oneeffect.settlement=complete,oneeffect.verdict=done":                      2,
+			"oneeffect.worker.tasks oneeffect.status=COMPLETED,oneeffect.task_effect=applied,oneeffect.task_type=t": 1,
+			"oneeffect.worker.attempt.duration oneeffect.task_type=t":                                               1,
 		}
 		wantCounted(t, reader, want)
 	})
@@ -111,13 +111,13 @@ func TestTelemetry_DeadLetterHasTheEffectOfItsTask(t *testing.T) {
 			return handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Description: "422"}}
 		}
 		b.deliver(t.Context(), 1)
-		if stored, line := b.stored(), log.String(); stored.Effect() != "unknown" || !strings.Contains(line, "effect=unknown outcome=none") || !strings.Contains(line, "type=t") {
+		if stored, line := b.stored(), log.String(); stored.Effect() != "unknown" || !strings.Contains(line, "taskEffect=unknown") || strings.Contains(line, "not applied") || !strings.Contains(line, "type=t") {
 			t.Errorf("the effect is %s, and the log has %s", stored.Effect(), line)
 		}
 		wantCounted(t, reader, map[string]int64{
 			"oneeffect.worker.claims oneeffect.outcome=granted": 1, "oneeffect.worker.attempt.duration oneeffect.task_type=t": 1,
-			"oneeffect.worker.deliveries oneeffect.settlement=dead-letter,oneeffect.verdict=over":           1,
-			"oneeffect.worker.tasks oneeffect.effect=unknown,oneeffect.status=FAILED,oneeffect.task_type=t": 1,
+			"oneeffect.worker.deliveries oneeffect.settlement=dead-letter,oneeffect.verdict=over":                1,
+			"oneeffect.worker.tasks oneeffect.status=FAILED,oneeffect.task_effect=unknown,oneeffect.task_type=t": 1,
 		})
 	})
 }

@@ -77,6 +77,9 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		return s
 	}
 	a := w.newAttempt(ctx, d, task)
+	if a.handler != nil { // a pointer into the attempt would keep it in memory while the message waits
+		d.TaskType.Set(&a.handler.Type)
+	}
 	if s, refused := a.refuseInherited(ctx); refused {
 		return s
 	}

@@ -71,7 +71,7 @@ func TestLog_EffectIsThatOfTheNewestCall(t *testing.T) {
 		"wakes, then returns":           {&attempt{flow: &flow{}, decision: completed}, ""},
 		"finds its effect with lookups": {&attempt{called: claim.CallRecord{Effect: handler.Unknown.String()}, decision: completed}, "applied"},
 	} {
-		if got := test.attempt.outcome(); got != test.want {
+		if got := test.attempt.effect(); got != test.want {
 			t.Errorf("%s: the effect is %q, want %q", name, got, test.want)
 		}
 	}
@@ -84,9 +84,9 @@ func TestLog_ExplainsRetry(t *testing.T) {
 		err     error
 		want    string
 	}{
-		"applied":     {journal.Decision{Outcome: handler.Applied}, nil, `level=INFO msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect=none outcome=applied waitingFor="the next attempt"`},
+		"applied":     {journal.Decision{Outcome: handler.Applied}, nil, `level=INFO msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s taskEffect=none effect=applied waitingFor="the next attempt"`},
 		"no call":     {journal.Decision{}, nil, `level=INFO msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s waitingFor="the next attempt"`},
-		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect=none waitingFor="the next attempt" call="POST: connection refused"`},
+		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s taskEffect=none effect="not applied" waitingFor="the next attempt" call="POST: connection refused"`},
 		"no store":    {journal.Decision{}, errors.New("no store"), `level=WARN msg=handled task=82f3 type=t run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s err="no store"`},
 	} {
 		t.Run(name, func(t *testing.T) {
