@@ -20,6 +20,7 @@ type Pause struct {
 	By     string    `json:"by"`
 	Reason string    `json:"reason"`
 	At     time.Time `json:"at"`
+	Source string    `json:"source,omitzero"` // a source of the hosted console that has paused the type early
 
 	Since     time.Time `json:"since,omitzero"`     // the start of this pause, by the clock of Cosmos DB; zero in a pause of release 0.4.0 or earlier
 	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB

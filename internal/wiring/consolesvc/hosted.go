@@ -75,7 +75,7 @@ func (q *Queues) ownStates(ctx context.Context, s typestate.States) (typestate.S
 	s.Reports = slices.DeleteFunc(s.Reports, func(r typestate.Report) bool { return !q.serves(r.Source) })
 	s.Pauses = slices.DeleteFunc(s.Pauses, func(p typestate.Pause) bool {
 		own, _ := q.handlersOf(fleet, p.Type)
-		return !own
+		return !own && !q.serves(p.Source)
 	})
 	return s, err
 }
@@ -83,14 +83,26 @@ func (q *Queues) ownStates(ctx context.Context, s typestate.States) (typestate.S
 var errOutsideSources = errors.New("this console acts only on its own sources")
 
 // checkOwnType returns an error unless only the console's sources have the task type, because a pause applies to the
-// whole database.
-func (q *Queues) checkOwnType(ctx context.Context, taskType string) error {
+// whole database. The console may pause a type that no worker has early, and marks p so that it can end that pause.
+func (q *Queues) checkOwnType(ctx context.Context, p *typestate.Pause, early bool) error {
 	fleet, err := q.Cosmos.Fleet(ctx)
-	switch own, others := q.handlersOf(fleet, taskType); {
+	taskType := p.Type
+	own, others := q.handlersOf(fleet, taskType)
+	if err == nil && !own && !others {
+		var states typestate.States
+		states, err = q.Cosmos.Types().States(ctx)
+		before := states.Pause(taskType)
+		if p.Source = q.Given[0].Entity(); before.Paused {
+			own = q.serves(before.Source) && (early || !p.Paused)
+		} else {
+			own = early && p.Paused
+		}
+	}
+	switch {
 	case err != nil:
 		return err
 	case !own:
-		return tasks.NotPermitted.Errorf("%w: none of their workers has registered the type %q; check its spelling", errOutsideSources, taskType)
+		return tasks.NotPermitted.Errorf("%w: none of their workers has registered the type %q; check its spelling, or pause it early if no worker has it yet", errOutsideSources, taskType)
 	case others:
 		return tasks.NotPermitted.Errorf("%w: workers of another source have also registered the type %q; use taskctl pause or resume", errOutsideSources, taskType)
 	}

@@ -260,3 +260,25 @@ func TestHosted_ReachesOnlyItsSources(t *testing.T) {
 		c.expect(c.request("/sources/pause", url.Values{"type": {"ship"}, "reason": {"outage"}}, user...), "(403)", "taskctl pause")
 	})
 }
+
+// The console ends its own early pause, but neither sees nor takes over that of another operator.
+func TestHosted_PausesAnUnregisteredTypeEarly(t *testing.T) {
+	withConsole(t, func(c *console) {
+		time.Sleep(time.Minute)
+		c.request("/sources/pause", url.Values{"type": {"foreign"}, "reason": {"audit"}, "early": {"yes"}})
+		user := c.host("Orders").header("bo", "read operate")
+		post := func(action, form string, want int) {
+			t.Helper()
+			if got := c.call("POST /sources/"+action, form+"&reason=audit", user...); got.Code != want {
+				t.Errorf("%s %s: %d, want %d", action, form, got.Code, want)
+			}
+		}
+		post("pause", "type=pack", 403)
+		post("pause", "type=pack&early=yes", 303)
+		post("pause", "type=foreign&early=yes", 403)
+		post("resume", "type=foreign", 403)
+		c.expect(c.request("/sources", nil, user...), "pack is paused", "!foreign")
+		post("resume", "type=pack", 303)
+		c.expect(c.request("/sources", nil, user...), "!pack is paused")
+	})
+}

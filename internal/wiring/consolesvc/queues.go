@@ -124,8 +124,10 @@ func (q *Queues) States(ctx context.Context) (typestate.States, error) {
 
 // SetPause pauses or resumes a task type on every worker that uses the database.
 func (q *Queues) SetPause(ctx context.Context, taskType string, paused, early bool, reason string) error {
+	by := q.actor(ctx)
+	p := typestate.Pause{Type: taskType, Paused: paused, By: by, Reason: reason, At: time.Now().UTC()}
 	if q.Hosted {
-		if err := q.checkOwnType(ctx, taskType); err != nil {
+		if err := q.checkOwnType(ctx, &p, early); err != nil {
 			return err
 		}
 	} else if paused && !early {
@@ -134,11 +136,11 @@ func (q *Queues) SetPause(ctx context.Context, taskType string, paused, early bo
 			return err
 		}
 	}
-	by, operation := q.actor(ctx), "resume"
+	operation := "resume"
 	if paused {
 		operation = "pause"
 	}
-	if err := q.Cosmos.Types().SetPause(ctx, typestate.Pause{Type: taskType, Paused: paused, By: by, Reason: reason, At: time.Now().UTC()}); err != nil {
+	if err := q.Cosmos.Types().SetPause(ctx, p); err != nil {
 		return err
 	}
 	q.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", operation), slog.String("type", taskType), slog.String("by", by), slog.String("reason", reason))
