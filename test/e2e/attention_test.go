@@ -36,7 +36,7 @@ func TestOverview_ReportsAnAPIThatFailsEveryCall(t *testing.T) {
 	s.send(shopTask("invoice.send", "1", "", ""), shopTask("invoice.send", "2", "", ""))
 	b := open(t, s.console)
 	b.reloadUntil(`#work [data-label=Retrying]`, "2")
-	b.says("#attention.none", "Nothing needs a person")
+	b.reloadUntil("#attention.none #verdict", "Nothing needs a person") // a page does not wait for a slow search
 	b.says("#work", "500")
 	b.follow(`#work [data-label=Retrying] a`)
 	b.lists("1,2")

@@ -115,7 +115,7 @@ func TestHostedConsole_ReaderFindsAndOperatorSettles(t *testing.T) {
 		t.Errorf("a reader's cancel: %d, want 403", got)
 	}
 	b.do(chromedp.Click(chromedp.CSS("form.who button")))
-	b.until(`document.body.innerText.includes("signed out")`)
+	b.until(`document.body?.innerText.includes("signed out")`)
 
 	b.do(chromedp.Navigate(page + "/find?key=1042"))
 	signIn("grace")

@@ -117,7 +117,7 @@ func (s *system) signedIn() {
 	b.shoot("signed-in")
 
 	b.do(chromedp.Click(chromedp.CSS("form.who button")))
-	b.until(`document.body.innerText.includes("signed out")`)
+	b.until(`document.body?.innerText.includes("signed out")`)
 	b.do(chromedp.Navigate(page + "/executions/letter-9"))
 	b.signIn(i, "ada")
 	b.until(`document.querySelector("h1 .status.failed")`)
@@ -136,7 +136,7 @@ func (s *system) signedIn() {
 	b.do(chromedp.Navigate(page + "/executions/letter-9"))
 	b.says("h1 .status", "FAILED")
 	b.do(chromedp.Click(chromedp.CSS("form.who button")))
-	b.until(`document.body.innerText.includes("signed out")`)
+	b.until(`document.body?.innerText.includes("signed out")`)
 	s.expiry(i, page)
 }
 
@@ -154,7 +154,7 @@ func (s *system) expiry(i *issuer, page string) {
 		b.do(chromedp.Navigate(page + "/"))
 	}
 	b.signIn(i, "nobody")
-	b.until(`document.body.innerText.includes("role read")`)
+	b.until(`document.body?.innerText.includes("role read")`)
 	if at := evaluate[string](b, "location.href"); !strings.HasPrefix(at, page) {
 		s.t.Errorf("who has no role is at %s", at)
 	}

@@ -79,7 +79,7 @@ func TestInherited_NeedsAnAssertion(t *testing.T) {
 			s.handle("ship")(w)
 			s.handle("bill")(w)
 		}
-		s.taskctl("pause ship --reason r", command.ExitOK, "")
+		s.taskctl("pause ship --reason r --early", command.ExitOK, "")
 		s.deploy()
 		s.wantInherited()
 		s.taskctl("resume ship", command.ExitOK, "")

@@ -217,7 +217,7 @@ func TestDiscard_HidesNoWait(t *testing.T) {
 		}
 		r.Must(op.RecordDiscard(r.Context(), &waiting)) // as release 0.4.0 did
 		if waiting, err := op.Waiting(r.Context(), tasks.Filter{Limit: 10}); err != nil || len(waiting.Tasks) != 1 {
-			r.t.Errorf("%d tasks are listed as waiting, %v", len(waiting), err)
+			r.t.Errorf("%d tasks are listed as waiting, %v", len(waiting.Tasks), err)
 		}
 	})
 }

@@ -236,7 +236,7 @@ func (w workload) orchestrate() {
 	w.Must(err)
 	must(api.Cancel(ctx, "cancelled", "test"))
 	must(api.Replay(ctx, "fail", client.ReplayOptions{Reason: "test", NewKey: true, Payload: []byte(`"repaired"`)}))
-	_, err = api.Pause(ctx, "other", "test")
+	_, err = api.PauseEarly(ctx, "other", "test")
 	w.Must(err)
 	_, err = api.Timeline(ctx, "fan-out")
 	w.Must(err)

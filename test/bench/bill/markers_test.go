@@ -64,7 +64,7 @@ func (s site) measureMarkers(table *measure.Table, name string) float64 {
 	stop := s.Go(func(ctx context.Context) error { sweeps.Run(ctx); return nil })
 	time.Sleep(15 * time.Minute)
 	stop()
-	if id, err := sweeper.Overdue(s.Context(), db.Finder()); id != "" || err != nil || seen != *overdueClaims {
+	if id, err := sweeper.Overdue(s.Context(), db.Finder(), ""); id != "" || err != nil || seen != *overdueClaims {
 		s.t.Fatalf("the sweep has read %d claims, and left %q: %v", seen, id, err)
 	}
 	_, text = s.completedItem("claims")
