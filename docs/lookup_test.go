@@ -150,8 +150,11 @@ var limitConstants = map[string]string{
 	"Retention of a `sqltx` step's receipt":                    "sqltx.receiptLifetime",
 	"Retries of a rejected `sqltx` start or signal":            "sqltx.retryRejectedFor",
 	"Retention of a versioned event's receipt":                 "workersvc.keepReceipts",
+	"Idleness of a task that has no message":                   "queues.LostAfter",
 	"Registration of a stopped worker":                         "registry.Retention",
 	"Retention of an execution":                                "cosmos.executionRetention",
+
+	"Retries of one step, an open circuit breaker, or a backlog that does not move": "overview.patience",
 
 	"Steps, waits and patches":                                           "journal.MaxSteps",
 	"Results of steps":                                                   "message.MaxStepResult journal.MaxResults",

@@ -105,6 +105,7 @@ type Letters struct {
 	All  []deadletter.Message
 	Read bool  // All is complete
 	Err  error // why it is not, although they were looked for
+	Lost bool  // a peek has shown that the task has no message at all
 }
 
 // ErrManyLetters is the Letters.Err of a search that has stopped early, so that other tasks do not delay this one.

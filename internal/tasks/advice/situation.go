@@ -215,6 +215,7 @@ func OfClaim(stored claim.Stored, found tasks.Letters, source tasks.Conditions) 
 	s := Situation{Task: v, claim: c, cancel: cancelOf(c), Offers: Offers{Why: deadletter.WhyResolvedSteps(c), Warning: deadletter.ReplayWarning(c), Compensation: deadletter.CompensationOf(c), Signal: readsSignals(v), Cancel: c.DecideStop(false, false).Stops}}
 	source.AllRead = letters.Read
 	due, overdue := stored.Overdue(source.Circumstances)
+	overdue = overdue || found.Lost
 	// Overdue ignores a backlog after a day, but the workers may have been stopped for longer than that.
 	lost := overdue && (source.Backlog.IsZero() || source.Backlog.After(due.Add(claim.OverdueAfter)))
 	s.queued = c.QueuedRun() != nil && !lost && !slices.ContainsFunc(letters.All, deadletter.Message.Returned)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/tasks/queues"
 )
@@ -121,7 +122,10 @@ func (b *Board) sharedReading(source *queues.Source, f figure) *reading {
 		if len(c.survey.Claims) > manyClaims {
 			ttl = max(ttl, time.Minute)
 		}
-		if f == figureActive || f == figureStates || f == figureStandstill {
+		switch {
+		case f == figureLost && len(c.lost.Claims) > 0: // so that a resend or cancel shows soon
+			ttl = searches[figureCauses].ttl
+		case f == figureActive, f == figureStates, f == figureStandstill, f == figureLost:
 			ttl = min(ttl, maxJudgedTTL)
 		}
 		r.result = datedCount{count: c, at: start, expires: time.Now().Add(ttl)}
@@ -137,6 +141,15 @@ func (b *Board) readCount(ctx context.Context, source *queues.Source, f figure) 
 		return counted(n, false, err)
 	}
 	return searches[f].read(ctx, source)
+}
+
+// HasLost reports whether the latest search has found no message for the claim as it is now. It starts no search.
+func (b *Board) HasLost(source *queues.Source, c *claim.Claim) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.readings[countKey{source.Name(), figureLost}]
+	return r != nil && !r.outdated && isClosed(r.finished) && time.Since(r.result.at) < maxJudgedTTL &&
+		slices.ContainsFunc(r.result.lost.Claims, func(o queues.Overdue) bool { return o.Claim.ID == c.ID && o.Claim.Fence == c.Fence })
 }
 
 // readings are those of one source.
@@ -183,6 +196,10 @@ func (all readings) await(ctx context.Context, wait time.Duration) results {
 		previous := r.previous
 		previous.stale = time.Since(previous.expires) > time.Minute // as after a time without viewers
 		found.counts[f], found.counting = previous, true
+	}
+	if lost, wanted := found.counts[figureLost]; wanted {
+		lost.overdue = found.counts[figureOverdue].overdue // so that a task is reported once
+		found.counts[figureLost] = lost
 	}
 	return found
 }

@@ -44,6 +44,7 @@ var Conditions = []Condition{
 	{idBlockedKeys, "blocked keys", nil, figureBlockedKeys, blockedKeys},
 	{idSchedules, "late schedules", []string{"schedule misses times"}, figureSchedules, lateSchedules},
 	{idOverdue, "overdue tasks", []string{"overdue claims"}, figureOverdue, overdue},
+	{"lost-messages", "tasks without a message", []string{"overdue claims"}, figureLost, lostMessages},
 	{idHandlers, "tasks that wait for a handler", nil, figureActive, missingHandlers},
 	{"failing", "failing task types", []string{"circuit breaker open"}, figureActive, failingTypes},
 	{"retrying", "tasks that keep retrying", []string{"fenced claims"}, figureActive, longRetries},
@@ -93,6 +94,11 @@ type Check struct {
 // Notices returns the issues of that level.
 func (c Check) Notices() []Issue {
 	return slices.DeleteFunc(slices.Clone(c.Others), func(i Issue) bool { return i.Level != Notice })
+}
+
+// Limits returns the issues of the level Unchecked.
+func (c Check) Limits() []Issue {
+	return slices.DeleteFunc(slices.Clone(c.Others), func(i Issue) bool { return i.Level != Unchecked })
 }
 
 // check judges the result of the condition's search.

@@ -57,6 +57,19 @@ func overdue(_ *queues.Source, c count) (all []Issue) {
 	return all
 }
 
+func lostMessages(_ *queues.Source, c count) (all []Issue) {
+	for _, t := range c.lost.Claims {
+		task := tasks.RelativeOf(&t.Claim)
+		if !slices.ContainsFunc(c.overdue, func(o queues.OverdueTask) bool { return o.Claim == task.Claim }) {
+			all = append(all, taskIssue(task, "has no message, timer or dead letter in Service Bus, so it cannot continue", "send it again or repeat its start, or cancel the task"))
+		}
+	}
+	if c.lost.Unproved != nil && !c.More {
+		all = append(all, Issue{Level: Unchecked, Description: "not checked until they are due: " + c.lost.Unproved.Error()})
+	}
+	return all
+}
+
 // parked returns the tasks that wait for a missing or changed handler.
 func parked(c count) (all []tasks.Relative) {
 	for _, s := range c.survey.Claims {

@@ -37,6 +37,7 @@ const (
 	figureDeadLetters
 	figureCauses
 	figureOverdue
+	figureLost
 	figureBlockedKeys
 	figureSchedules
 	figureActive
@@ -60,6 +61,7 @@ var searches = [figures]struct {
 	figureDeadLetters: {read: func(ctx context.Context, s *queues.Source) count { return counted(s.CountUpTo(ctx, maxCounted)) }},
 	figureCauses:      {countCauses, 15 * time.Second},
 	figureOverdue:     {read: countOverdue},
+	figureLost:        {findLost, maxJudgedTTL},
 	figureBlockedKeys: {countBlockedKeys, 15 * time.Second},
 	figureSchedules:   {read: readSchedules},
 	figureActive:      {surveyActive, 15 * time.Second},
@@ -85,6 +87,7 @@ type findings struct {
 	schedules  []queues.ScheduleView
 	blockers   map[string]*tasks.Holder // by a schedule's type: the failed task that keeps the key of its last task
 	overdue    []queues.OverdueTask
+	lost       queues.Lost
 	survey     queues.Survey
 	failing    map[string]tasks.Streak // the types whose every call has failed for outageLength
 	groups     []queues.WaitGroup
@@ -115,6 +118,16 @@ func countOverdue(ctx context.Context, source *queues.Source) count {
 		c.overdue = append(c.overdue, t.Summary())
 	}
 	return c
+}
+
+// findLost is incomplete if a task is late, and a peek cannot show whether its message exists.
+func findLost(ctx context.Context, source *queues.Source) count {
+	lost, err := source.Lost(ctx)
+	if err == nil && lost.Late > 0 {
+		err = fmt.Errorf("tasks are over %s late (%d found), and their messages may be lost: %w", minutes(queues.LostAfter), lost.Late,
+			cmp.Or(lost.Unproved, errors.New("no worker has continued them after their signal")))
+	}
+	return counted(0, lost.More, err).with(findings{lost: lost})
 }
 
 func countCauses(ctx context.Context, source *queues.Source) count {

@@ -77,7 +77,7 @@ func (o *Source) Accept(ctx context.Context, r AcceptRequest) (done Accepted, _ 
 	if errors.Is(err, errDryRun) {
 		return done, nil
 	} else if err == nil {
-		o.logAction(ctx, "accept", "", "", len(done.Changes), r.Reason)
+		o.logAction(ctx, "accept", "", "", "", len(done.Changes), r.Reason)
 	}
 	return done, err
 }

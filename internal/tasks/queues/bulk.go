@@ -215,7 +215,7 @@ func (b *bulkRun) report(ctx context.Context, r deadletter.Result[*item], p dead
 		if u := m.Unclaimed; m.ClaimID == "" && u.Key != "" { // log the id that its claim would get
 			m.ClaimID = decoder.ClaimID(b.o.ConsumerName(), u.MessageType, u.Key)
 		}
-		b.o.logAction(ctx, b.name, m.ID, m.ClaimID, 1, b.Reason)
+		b.o.logAction(ctx, b.name, m.ID, m.ClaimID, m.Type(), 1, b.Reason)
 	}
 	if b.Report == nil {
 		return

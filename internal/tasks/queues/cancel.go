@@ -69,7 +69,7 @@ func (o *Source) Cancel(ctx context.Context, ref tasks.Ref, r tasks.CancelReques
 	} else if err != nil {
 		return done, to.explain(err, r.Early)
 	}
-	o.logAction(ctx, "cancel", done.Task.ID, done.Task.ID, 1, r.Reason)
+	o.logAction(ctx, "cancel", done.Task.ID, done.Task.ID, done.Task.Type, 1, r.Reason)
 	if done.Leftover != nil && o.Log != nil { // no error, because they cannot run
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters of a cancelled task may remain", slog.String("task", done.Task.ID), slog.String("type", done.Task.Type), slog.Any("err", done.Leftover))
 	}

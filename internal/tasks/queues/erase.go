@@ -37,7 +37,7 @@ func (o *Source) Erase(ctx context.Context, r tasks.EraseRequest, refs ...tasks.
 	for _, ref := range refs {
 		one, err := o.eraseTask(ctx, erase{EraseRequest: r}, ref)
 		if len(one.claims) > 0 {
-			o.logAction(ctx, "erase", one.claims[0].ID, one.claims[0].ID, len(one.claims), r.Reason)
+			o.logAction(ctx, "erase", one.claims[0].ID, one.claims[0].ID, one.claims[0].TaskType, len(one.claims), r.Reason)
 		}
 		switch one.Ref = ref; {
 		case err == nil:

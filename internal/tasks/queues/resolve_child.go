@@ -54,7 +54,7 @@ func (o *Source) resolveChild(ctx context.Context, a tasks.Action, id string, r 
 		return p, err
 	}
 	if p.Total, p.Done = 1, 1; !a.DryRun {
-		o.logAction(ctx, "resolve", id, id, 1, r.Reason)
+		o.logAction(ctx, "resolve", id, id, c.TaskType, 1, r.Reason)
 	}
 	if a.Report != nil {
 		a.Report(tasks.Result{Outcome: deadletter.Done, After: new(tasks.OfClaim(claim.Stored{Claim: c}, o.now()))}, p)

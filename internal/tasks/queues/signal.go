@@ -34,9 +34,6 @@ func (o *Source) Signal(ctx context.Context, ref tasks.Ref, r tasks.SignalReques
 	default:
 		receipt, err = o.signalKey(ctx, to, r)
 	}
-	if err == nil && (!receipt.Repeated || r.Repeat != "") {
-		o.logAction(ctx, "signal", receipt.ExecutionID, receipt.ExecutionID, 1, "")
-	}
 	return receipt, to.explain(err, true)
 }
 
@@ -150,6 +147,9 @@ func (o *Source) signal(ctx context.Context, r tasks.SignalRequest, to recipient
 		err = tasks.KeyReused.Errorf("cannot signal task %q: this idempotency key was used for signal %q with another value: use a new key only if this is a separate signal", c.Origin.Key, s.Name)
 	default:
 		err = o.wake(ctx, c)
+	}
+	if err == nil && !repeated {
+		o.logAction(ctx, "signal", c.ID, c.ID, c.TaskType, 1, "")
 	}
 	return wire.SignalReceipt{ExecutionID: c.ID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
 }
@@ -271,5 +271,8 @@ func (o *Source) repeatSignal(ctx context.Context, claimID, name, signalID strin
 	if s == nil || cmp.Or(s.Name, name) != name || c.Origin == nil || c.Origin.Consumer != o.ConsumerName() {
 		return wire.SignalReceipt{}, cannotSignal(claimID, fmt.Errorf("it has no stored signal %q with the id %q", name, signalID))
 	}
-	return wire.SignalReceipt{ExecutionID: c.ID, Name: name, SignalID: s.ID, AcceptedAt: s.At, Repeated: true}, o.wake(ctx, c)
+	if err = o.wake(ctx, c); err == nil {
+		o.logAction(ctx, "signal", c.ID, c.ID, c.TaskType, 1, "")
+	}
+	return wire.SignalReceipt{ExecutionID: c.ID, Name: name, SignalID: s.ID, AcceptedAt: s.At, Repeated: true}, err
 }

@@ -170,9 +170,10 @@ func (o *Source) Searcher(warn func(string)) *Source {
 }
 
 // logAction records who has acted on a task or dead letter. count is how many claims the action has changed.
-func (o *Source) logAction(ctx context.Context, action, id, claimID string, count int, reason string) {
+func (o *Source) logAction(ctx context.Context, action, id, claimID, taskType string, count int, reason string) {
 	if o.Log != nil {
 		o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", action), slog.String("source", o.Name()),
-			slog.String("id", id), slog.String("claim", claimID), slog.Int("count", count), slog.String("by", o.Actor), slog.String("reason", reason))
+			slog.String("id", id), slog.String("claim", claimID), slog.String("type", taskType),
+			slog.Int("count", count), slog.String("by", o.Actor), slog.String("reason", reason))
 	}
 }

@@ -29,7 +29,7 @@ type StartRequest struct {
 	Payload   jsontext.Value
 	Scheduled bool // the message type is the handler's name, whatever types the workers have recorded
 	Again     bool // start the task although it may repeat the work of a scheduled time
-	// PeekLetters also sends the message of a failed task again if that is overdue, which only its dead letters show.
+	// PeekLetters also sends a message again whose loss only a peek shows: that of a failed task, or one that is not due.
 	PeekLetters bool
 	Receiving   bool            // the caller is a running worker, which reads its retry queue even if it has not registered yet
 	Labelling   claim.Labelling // zero if the caller lacks the handler; the worker then adds the labels
@@ -70,7 +70,7 @@ func (o *Source) Start(ctx context.Context, r StartRequest) (Started, error) {
 	if err != nil {
 		return started, fmt.Errorf("start task %q: %w", decoder.Storable(r.Key), err)
 	}
-	o.logAction(ctx, "start", started.ClaimID, started.ClaimID, 1, "") // also a repeat, whose first request may have failed after its send
+	o.logAction(ctx, "start", started.ClaimID, started.ClaimID, started.Type, 1, "") // also a repeat, whose first request may have failed after its send
 	return started, nil
 }
 
@@ -228,6 +228,9 @@ func (o *Source) lacksMessage(ctx context.Context, s *claim.Stored, r StartReque
 	c := &s.Claim
 	if len(c.Repairs) > 0 && !c.Matches("", r.Payload) { // a repair has replaced this payload
 		return false, nil
+	}
+	if r.PeekLetters && o.hasLost(ctx, *s) {
+		return true, nil
 	}
 	if _, overdue := s.Overdue(claim.Circumstances{Now: s.WrittenAt.Add(s.Age), AllRead: r.PeekLetters}); !overdue {
 		return c.Discarded(), nil

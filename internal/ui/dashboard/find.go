@@ -72,7 +72,7 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request, rejected rejectedF
 		data.Done, data.Warnings = cmp.Or(a.done, data.Done), slices.Clip(a.warnings)
 	}
 	for i, found := range searchKey(ctx, sources, data.Key, query) {
-		result := resultOf(sources[i], found)
+		result := s.resultOf(sources[i], found)
 		result.layout = data.layout
 		for i := range result.Records {
 			t := &result.Records[i].Task
@@ -166,7 +166,7 @@ func searchKey(ctx context.Context, sources []*queues.Source, key string, query 
 }
 
 // resultOf prepares what a source has under a key for the page.
-func resultOf(source *queues.Source, m queues.Matches) keyResult {
+func (s *Server) resultOf(source *queues.Source, m queues.Matches) keyResult {
 	result := keyResult{NextChild: m.NextChild, Unsearched: m.UnsearchedLetters}
 	result.Source, result.DeadLetters = source.Name(), rowsOf(source.Name(), m.Letters)
 	if m.MoreLetters {
@@ -178,6 +178,7 @@ func resultOf(source *queues.Source, m queues.Matches) keyResult {
 	for _, match := range m.Records {
 		r := record{Found: match.Found}
 		if match.Claim != nil {
+			match.Task.Letters.Lost = s.board.HasLost(source, &match.Claim.Claim)
 			r.Task = queueTask(source, advice.Of(match.Task))
 			r.Task.eraseAddress = findPath + "/erase?" + url.Values{"source": {result.Source}, "key": {m.Key}, "claim": {match.Task.ID}}.Encode()
 			r.Task.Timeline = drawTimeline(tasks.TimelineOfClaim(*match.Claim))

@@ -379,6 +379,7 @@ func TestOverview_LetsARolloutHandTasksOn(t *testing.T) {
 		time.Sleep(time.Hour)
 		c.register(registry.Setup{Queue: "orders", Key: ".body.id", Types: []string{"ship"}, Succeeding: map[string]string{"ship": "2"}}, "")
 		c.put("1", "ship", claim.WaitHandlerChanged, nil)
+		c.schedule("orders", `{"id":"1"}`)
 		c.expectNeeds("orders")
 		time.Sleep(13 * time.Minute)
 		c.expectNeeds("orders", "handlers")
