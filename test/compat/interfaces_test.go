@@ -27,6 +27,7 @@ var (
 		"client.Client.SignalChecked", "client.PageOptions", "client.ResolveOptions.Reason", "client.ResolveOptions.ResultRef",
 		"client.Worker.UpgradeRequired",
 		"oneeffect.Config.StrictKey",
+		"sqltx.New", // it also accepts options, so every call still compiles
 		// These have another type.
 		"client.Client.Cancel", "client.Client.ListPage", "client.Client.Resolve", "client.Notification.Data", "client.ReplayOptions.Payload",
 	}
