@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -37,14 +36,12 @@ type Health struct {
 	// CheckSend, if set, checks that the process may send to the queues and topics of -send-to. It runs before each
 	// renewal of the process's registration in Cosmos DB.
 	CheckSend func(context.Context) *registry.SendCheck
-	// UnsentRows, if set, has the rows of package sqltx that no worker sends. Each renewal of the registration has them.
-	UnsentRows atomic.Pointer[[]registry.UnsentRows]
 
 	mu         sync.Mutex
 	deliveries streak // the failed deliveries since the last successful one
 	retries    streak // failures of messages that had failed before; reset when a delivery finishes work
 
-	outbox outboxAge
+	outbox outboxState
 }
 
 // streak is a series of failed deliveries.

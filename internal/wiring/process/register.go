@@ -58,12 +58,13 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	draining, drained := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	background.Go(func() {
-		for health.outbox.await(ctx, wait, registrar.SetOutboxAge) == nil {
+		setOutbox := func(age time.Duration, unsent []registry.UnsentRows) {
+			registrar.SetOutboxAge(age)
+			registrar.SetUnsentRows(unsent)
+		}
+		for health.outbox.await(ctx, wait, setOutbox) == nil {
 			if health.CheckSend != nil {
 				registrar.SetSendCheck(health.CheckSend(ctx))
-			}
-			if rows := health.UnsentRows.Load(); rows != nil {
-				registrar.SetUnsentRows(*rows)
 			}
 			registrar.SetStalled(health.confirmedCause(ctx))
 			wait = renew(registry.Interval)

@@ -77,9 +77,8 @@ func (s *Service) runSQLOutboxes(ctx context.Context) (stop func()) {
 				mu.Lock()
 				defer mu.Unlock()
 				ages[i], unsent[i] = age, rows
-				s.health.SetOutboxAge(slices.Max(ages))
+				s.health.SetOutbox(slices.Max(ages), slices.Concat(unsent...))
 				gauge.Record(ctx, slices.Max(ages).Seconds(), series)
-				s.health.UnsentRows.Store(new(slices.Concat(unsent...)))
 			}})
 		})
 	}
