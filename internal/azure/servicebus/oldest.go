@@ -34,31 +34,44 @@ var ErrBacklogUnknown = delivery.ErrBacklogUnknown
 // locks no message. An entity is a queue or "topic/subscriptions/name"; an empty name is skipped. Oldest may miss
 // an older message that is behind many scheduled ones, or in an entity for which it returns an error. Unless
 // no message waits in a partitioned entity, the error wraps delivery.ErrPartitioned.
-func (c *Client) Oldest(ctx context.Context, entities ...string) (oldest time.Time, failed error) {
+func (c *Client) Oldest(ctx context.Context, entities ...string) (time.Time, error) {
+	b, err := c.Backlog(ctx, entities...)
+	return b.Oldest, err
+}
+
+// Backlog is Oldest, but also describes the scheduled messages that the search has passed.
+func (c *Client) Backlog(ctx context.Context, entities ...string) (b delivery.Backlog, failed error) {
 	for _, entity := range entities {
 		if entity == "" {
 			continue
 		}
-		since, err := c.oldest(ctx, entity)
-		if failed = errors.Join(failed, err); oldest.IsZero() || !since.IsZero() && since.Before(oldest) {
-			oldest = since
-		}
+		var s backlogSearch
+		since, err := c.oldest(ctx, entity, &s)
+		b.Oldest, b.Postponed, failed = earliest(b.Oldest, since), earliest(b.Postponed, s.postponed), errors.Join(failed, err)
 	}
-	return oldest, failed
+	return b, failed
 }
 
-func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
+// earliest ignores a zero time.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func (c *Client) oldest(ctx context.Context, entity string, s *backlogSearch) (time.Time, error) {
 	sdk, err := c.sdk.NewReceiver(entity, nil)
 	if err != nil {
 		return time.Time{}, safesdk.Translate("peek "+entity, err)
 	}
 	defer watchdog.CloseWithin(ctx, DefaultSettleTimeout, sdk)
-	s := backlogSearch{peek: func(from int64) ([]*azservicebus.ReceivedMessage, error) {
+	s.peek = func(from int64) ([]*azservicebus.ReceivedMessage, error) {
 		ctx, cancel := context.WithTimeout(ctx, oldestTimeout)
 		defer cancel()
 		page, err := c.peek(ctx, sdk, from, oldestPeek)
 		return page, safesdk.Translate("peek "+entity, err)
-	}}
+	}
 	if err = s.run(); err == nil && s.isPartitioned() {
 		return s.since, c.checkPartitionsIdle(ctx, entity, s.since)
 	}
@@ -144,6 +157,8 @@ type backlogSearch struct {
 	since   time.Time // when the oldest waiting message seen so far began to wait
 	last    time.Time // the enqueue time of the last message that the search has passed
 	highest int64     // the highest sequence number seen so far
+
+	postponed time.Time // see delivery.Backlog
 }
 
 // run finds the first active message by exponential search. It reads the head of the queue, and then skips ahead in
@@ -189,8 +204,10 @@ func (s *backlogSearch) note(page []*azservicebus.ReceivedMessage) (active bool)
 		since := message.Latest(nullable.Value(m.EnqueuedTime), nullable.Value(m.ScheduledEnqueueTime))
 		isActive := m.State == azservicebus.MessageStateActive
 		waits := isActive || m.State == azservicebus.MessageStateScheduled && !since.After(time.Now())
-		if active = active || isActive; waits && (s.since.IsZero() || since.Before(s.since)) {
-			s.since = since
+		if active = active || isActive; waits {
+			s.since = earliest(s.since, since)
+		} else if timeProperty(m, delivery.PropertyNotAfter).IsZero() {
+			s.postponed = earliest(s.postponed, timeProperty(m, delivery.PropertyOriginalEnqueuedAt))
 		}
 	}
 	return active

@@ -208,7 +208,7 @@ func (r results) checks(source *queues.Source) (all Checks) {
 	for _, c := range Conditions {
 		all = append(all, c.check(source, r.counts[c.figure]))
 	}
-	return all
+	return all.withoutSymptoms()
 }
 
 // Examine checks the conditions of a source once, for a caller without a Board. For the orchestrator's task queue, it
@@ -225,7 +225,7 @@ func Examine(ctx context.Context, source *queues.Source, taskQueue bool) (all Ch
 	for _, c := range conditions {
 		all = append(all, c.check(source, found.counts[c.figure]))
 	}
-	return all
+	return all.withoutSymptoms()
 }
 
 func isClosed(c <-chan struct{}) bool {

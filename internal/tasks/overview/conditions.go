@@ -80,7 +80,8 @@ type Issue struct {
 	Remedy      string `json:"remedy,omitzero"`
 	Task        string `json:"task,omitzero"` // the claim id or key of the task that has the next steps
 
-	others int // how many more things it stands for
+	others  int  // how many more things it stands for
+	symptom bool // most other issues can cause it, so it is reported only without them
 }
 
 // Check is the state of one condition in a source. Its Count and Items are what needs a person.
@@ -137,6 +138,16 @@ func (all Checks) Attention() string {
 		return AttentionUnknown
 	}
 	return AttentionNone
+}
+
+// withoutSymptoms clears the check whose issue is a symptom, if another needs a person.
+func (all Checks) withoutSymptoms() Checks {
+	for i, c := range all {
+		if len(c.Items) > 0 && c.Items[0].symptom && slices.ContainsFunc(all, func(other Check) bool { return other.ID != c.ID && other.Count > 0 }) {
+			all[i].Count, all[i].Items = 0, nil
+		}
+	}
+	return all
 }
 
 func (all Checks) of(id string) Check {

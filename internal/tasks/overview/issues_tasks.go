@@ -80,12 +80,24 @@ func parked(c count) (all []tasks.Relative) {
 	return all
 }
 
+// parkedFor returns how long a task has waited for its handler. Only the tries of a workflow or a moved call write the claim.
+func parkedFor(s claim.Stored, now time.Time) time.Duration {
+	since := s.Claim.Pending.MovedAt
+	if w := s.Claim.Workflow; w != nil {
+		since = cmp.Or(since, w.ChangedAt)
+	}
+	return max(s.Age, now.Sub(cmp.Or(since, now)))
+}
+
 func missingHandlers(source *queues.Source, c count) (all []Issue) {
 	// During a rollout, a worker of the other version may have received the task. Its next delivery can take five minutes.
 	setups := source.Fleet.Of(source.Name())
 	isNew := func(r registry.Registration) bool { return source.Fleet.Now.Sub(r.Since) < patience }
 	waiting := parked(c)
-	if len(waiting) > 0 && len(setups) > 1 && slices.ContainsFunc(setups, isNew) {
+	long := func(s claim.Stored) bool {
+		return s.Claim.Phase() == claim.PhaseParked && parkedFor(s, c.survey.Now) > patience
+	}
+	if len(waiting) > 0 && len(setups) > 1 && slices.ContainsFunc(setups, isNew) && !slices.ContainsFunc(c.survey.Claims, long) {
 		return []Issue{{Level: Notice, Description: fmt.Sprintf("tasks wait for a handler during a deployment (%d found), and are tried again by themselves", len(waiting))}}
 	}
 	for _, t := range waiting {

@@ -91,6 +91,9 @@ func standstill(_ *queues.Source, c count) []Issue {
 	switch {
 	case c.unmeasured != nil:
 		return []Issue{{Level: Unchecked, Description: "not checked: " + c.unmeasured.Error()}}
+	case !c.postponed.IsZero():
+		text := "workers have postponed a message for " + minutes(c.now.Sub(c.postponed)) + ", and no task completes"
+		return []Issue{{Level: Needed, Description: text, Remedy: "read their log, and check their right to write to Cosmos DB, and the handler's health check and limits", symptom: true}}
 	case c.oldest.IsZero():
 		return nil
 	}

@@ -93,6 +93,7 @@ type findings struct {
 	groups     []queues.WaitGroup
 	awaited    map[string]bool // by the claim id of a parent: whether it is in progress
 	oldest     time.Time       // since when a message has waited in vain
+	postponed  time.Time       // since when workers have postponed a message, while they have completed no task
 	unmeasured error           // why no peek can show that
 	identity   queues.IdentityState
 	expired    string
@@ -244,11 +245,16 @@ func peekUnserved(ctx context.Context, source *queues.Source) count {
 // peekStandstill finds a message that live workers have left for longer than patience. A peek also shows the messages
 // that workers hold, and a long backlog may be moving. So it accepts any recent write of a worker as progress.
 func peekStandstill(ctx context.Context, source *queues.Source) count {
-	if !source.Fleet.Serves(source.Name(), "") {
+	registered, live := source.Fleet.Of(source.Name()), source.Fleet.Serves(source.Name(), "")
+	if !live && (len(registered) == 0 || registered[0].Workers[0].Stopped) { // a worker that cannot write its registration still runs
 		return count{}
 	}
 	now := source.Fleet.Now
-	oldest, err := source.Bus.Oldest(ctx, source.From.Entity(), source.From.RetryQueue)
+	backlog, err := source.Bus.Backlog(ctx, source.From.Entity(), source.From.RetryQueue)
+	oldest := backlog.Oldest
+	if fresh := oldest.IsZero() || now.Sub(oldest) <= patience; !live || fresh && err == nil {
+		return findPostponed(ctx, source, backlog.Postponed, live)
+	}
 	ageless := errors.Is(err, delivery.ErrMessagesWait) && len(source.Types()) > 0 // as in a queue with sessions
 	if !ageless && (oldest.IsZero() || now.Sub(oldest) <= patience) {
 		if errors.Is(err, delivery.ErrBacklogUnknown) {
@@ -265,6 +271,24 @@ func peekStandstill(ctx context.Context, source *queues.Source) count {
 		return counted(0, false, fmt.Errorf("no worker has written a claim for %s, and %w", minutes(outageLength), err))
 	}
 	return count{}.with(findings{now: now, oldest: oldest})
+}
+
+// findPostponed reports a message that workers have postponed since the given time, unless a task has completed lately.
+// Each copy of such a message is young, and it may have no claim, so no other search finds it.
+func findPostponed(ctx context.Context, source *queues.Source, since time.Time, live bool) count {
+	now := source.Fleet.Now
+	if since.IsZero() || now.Sub(since) <= patience || live && mayBeExclusive(source) { // a waiter may be behind a long workflow
+		return count{}
+	}
+	facts, err := source.Records.Circumstances(ctx)
+	if err != nil || slices.ContainsFunc(facts.Types.Pauses, func(p typestate.Pause) bool { return now.Sub(p.ResumedAt) <= patience }) {
+		return counted(0, false, err)
+	}
+	done, err := source.Records.Recent(ctx, claim.Filter{Consumer: source.ConsumerName(), Statuses: []claim.Status{claim.StatusCompleted}, Since: now.Add(-outageLength)}, 1)
+	if err != nil || len(done.Claims) > 0 {
+		return counted(0, false, err)
+	}
+	return count{}.with(findings{now: now, postponed: since})
 }
 
 func readIdentity(ctx context.Context, source *queues.Source) count {

@@ -73,6 +73,8 @@ type Bus interface {
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// Oldest returns when the oldest message in the entities started to wait, or the zero time if no message waits.
 	Oldest(ctx context.Context, entities ...string) (time.Time, error)
+	// Backlog is Oldest, with what the same peeks show about postponed messages.
+	Backlog(ctx context.Context, entities ...string) (delivery.Backlog, error)
 }
 
 // Claims reads, writes and searches claims.

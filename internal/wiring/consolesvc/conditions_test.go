@@ -383,7 +383,36 @@ func TestOverview_LetsARolloutHandTasksOn(t *testing.T) {
 		c.expectNeeds("orders")
 		time.Sleep(13 * time.Minute)
 		c.expectNeeds("orders", "handlers")
+		c.register(registry.Setup{Queue: "orders", Key: ".body.id", Types: []string{"mail", "ship"}}, "") // an unrelated deployment
+		time.Sleep(time.Minute)
+		c.expectNeeds("orders", "handlers")
 	})
+}
+
+// Each copy of such a message is young, and its task has no claim.
+func TestOverview_ReportsMessagesThatWorkersOnlyPostpone(t *testing.T) {
+	for name, cause := range map[string]func(*console, *handler.Handler){
+		"no right to write": func(c *console, h *handler.Handler) {
+			c.deploy("biller", h)
+			time.Sleep(time.Minute)
+			for _, operation := range []string{"create", "replace", "patch", "upsert", "batch"} {
+				c.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: operation, Client: "biller"}, Do: "answer", Status: http.StatusForbidden})
+			}
+		},
+		"a mistyped limit": func(c *console, h *handler.Handler) {
+			h.Limits.FleetRate = message.Rate{Calls: 1, Period: 24 * time.Hour}
+			c.deploy("biller", h)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withConsole(t, func(c *console) {
+				cause(c, new(billing).handler())
+				c.send("approvals", tasksNamed("order", 3)...)
+				time.Sleep(14 * time.Minute)
+				c.expectNeeds("approvals", "backlog")
+			})
+		})
+	}
 }
 
 var shareLink = regexp.MustCompile(`href="(/sources/tasks\?[^"]+)" aria-label="(\d+) ([A-Z]\w+) of (\w+)"`)
