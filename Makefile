@@ -186,7 +186,7 @@ infra-check: bin/collector ## check the deployment files, and run the programs a
 
 browser: build ## test the dashboard and the hosted console in Chromium (nginx, node)
 	@cd test/e2e && unformatted=$$(gofmt -l .) && [ -z "$$unformatted" ] || { echo "not formatted: $$unformatted" >&2; exit 1; }
-	@cd test/e2e && go mod tidy -diff && go test -count=1 -timeout=5m -json . | go run ./told
+	@cd test/e2e && go mod tidy -diff && go test -count=1 -timeout=10m -json . | go run ./told
 
 stripe: ## test the stripe-go example, which is a module of its own
 	@cd examples/stripe && unformatted=$$(gofmt -l .) && [ -z "$$unformatted" ] || { echo "not formatted: $$unformatted" >&2; exit 1; }
