@@ -107,8 +107,9 @@ func longestTenantWait(t *testing.T, backlog, status int, tasks int64, opts ...o
 	return longest
 }
 
+// measureTenantRate repeats the run of two workers, because its time ends with the last postponed message, whose delay is random.
 func measureTenantRate(t *testing.T, table *measure.Table, scale int) {
-	for _, workers := range []int{1, 2} {
+	for _, workers := range []int{1, 2, 2, 2, 2, 2} {
 		n := tenantBacklog * scale * workers
 		withBacklogSite(t, func(site *backlogSite) {
 			s := &tenantSite{backlogSite: site, status: http.StatusOK}
