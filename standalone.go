@@ -1,6 +1,8 @@
 package oneeffect
 
 import (
+	"time"
+
 	"oneeffect/internal/decode/decoder"
 )
 
@@ -27,6 +29,9 @@ type Message struct {
 	Subject       string
 	CorrelationID string
 	SessionID     string
+	// EnqueuedAt is when Service Bus enqueued the producer's message, in UTC. A task gets the same time in every attempt, also
+	// after a resend or a replay, so a downstream can use it as a version. Messages that are sent together can share it.
+	EnqueuedAt time.Time
 }
 
 func (c Config) keyFunc() func(decoder.Message) (string, error) {

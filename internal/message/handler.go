@@ -110,6 +110,7 @@ type Original struct {
 	Subject       string
 	CorrelationID string
 	SessionID     string
+	EnqueuedAt    time.Time
 }
 
 // Original makes a message its own Source.

@@ -103,7 +103,7 @@ func (t Task) StoredWait() *wire.Cause {
 	case w == nil:
 		return nil
 	case w.Reason == WaitExclusive && t.Family.Holder != nil: // the holder that the claim names may have passed its key on
-		return &wire.Cause{Reason: w.Reason, Description: claim.DescribeExclusionWait(t.Family.Holder.Claim), Until: until}
+		return &wire.Cause{Reason: w.Reason, Description: journal.ExclusionWait{Holder: t.Family.Holder.Claim}.Describe(), Until: until}
 	}
 	return &wire.Cause{Reason: w.Reason, Description: w.Description, Until: until}
 }

@@ -22,6 +22,14 @@ type exclusiveDocument struct {
 	Since  time.Time  `json:"since"`
 	TTL    int        `json:"ttl"` // -1: never expires
 	ETag   claim.ETag `json:"_etag,omitzero"`
+
+	Line    []exclusive.Entry    `json:"line,omitempty"`
+	Through []exclusive.Position `json:"through,omitempty"`
+	Pace    int64                `json:"paceMillis,omitzero"`
+}
+
+func (d *exclusiveDocument) item() exclusive.Item {
+	return exclusive.Item{Holder: d.Holder, Since: d.Since, ETag: d.ETag, Line: d.Line, Through: d.Through, Pace: time.Duration(d.Pace) * time.Millisecond}
 }
 
 func exclusiveID(key string) string { return "~exclusive:" + key }
@@ -38,13 +46,13 @@ func (s ExclusiveKeys) Read(ctx context.Context, key string, primary bool) (_ ex
 	if errors.Is(err, message.ErrNotFound) {
 		return exclusive.Item{}, nil
 	}
-	return exclusive.Item{Holder: document.Holder, Since: document.Since, ETag: document.ETag}, err
+	return document.item(), err
 }
 
 // Write implements [exclusive.Store].
 func (s ExclusiveKeys) Write(ctx context.Context, key string, item exclusive.Item) (claim.ETag, error) {
 	o := &operation{name: "take exclusive key", id: exclusiveID(key), write: true, create: item.ETag == ""}
-	document, err := encode(exclusiveDocument{ID: o.id, Holder: item.Holder, Since: item.Since, TTL: -1})
+	document, err := encode(exclusiveDocument{ID: o.id, Holder: item.Holder, Since: item.Since, TTL: -1, Line: item.Line, Through: item.Through, Pace: item.Pace.Milliseconds()})
 	if err != nil {
 		return "", err
 	}

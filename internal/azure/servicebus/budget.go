@@ -22,7 +22,9 @@ const (
 	// 1/backgroundShare (2%). Each can also save up unused credits for burstTime, a quarter of a second. So in any
 	// second, a process spends at most 25% of the credits on commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
-	burstTime                     = time.Second / 4
+	// The peeks of all workers with ordered handlers get 2/5 of the credits, and so at most half in any second.
+	orderShare = 2.5
+	burstTime  = time.Second / 4
 
 	throttledWait = 2 * time.Second // the wait that Service Bus's throttling error, 50009, recommends
 	maxThrottled  = 10              // how many times in a row a throttled operation is tried
@@ -36,13 +38,13 @@ type budget struct {
 	paidAt time.Time // when the budget will have earned all the credits spent so far
 }
 
-// budgets limits how fast a process spends Service Bus credits, separately for operators' commands and for
-// background work.
-type budgets struct{ commands, background budget }
+// budgets limits how fast a process spends Service Bus credits, separately for operators' commands, for
+// background work and for the order of tasks.
+type budgets struct{ commands, background, order budget }
 
 func newBudgets(credits int) *budgets {
 	each := time.Second / time.Duration(credits)
-	return &budgets{budget{interval: commandShare * each}, budget{interval: backgroundShare * each}}
+	return &budgets{budget{interval: commandShare * each}, budget{interval: backgroundShare * each}, budget{interval: time.Duration(orderShare * float64(each))}}
 }
 
 func (b *budgets) of(ctx context.Context) *budget {

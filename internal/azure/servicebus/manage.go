@@ -33,8 +33,20 @@ type Entity struct {
 	ForwardsDead       bool // the entity forwards its dead letters
 	ForwardsDeadTo     string
 	Partitioned        bool
+	Unordered          bool // the subscription's topic has SupportOrdering set to false
 	DisabledForReceive bool
 	DeleteAfterIdle    time.Duration // AutoDeleteOnIdle when creating an entity; zero means five minutes, the minimum
+}
+
+// CheckOrder returns why the entity does not number its messages in the order in which they were sent, and the fix, or nil.
+func (e Entity) CheckOrder() error {
+	switch {
+	case e.Partitioned:
+		return fmt.Errorf("%s is partitioned, so its messages have no common order: use an entity without partitions", e.Name)
+	case e.Unordered:
+		return fmt.Errorf("the topic of %s lacks SupportOrdering, so it may reorder messages: run az servicebus topic update --enable-ordering true", e.Name)
+	}
+	return nil
 }
 
 // Manager reads entity settings and queue lengths, and creates temporary entities. It requires
@@ -136,6 +148,7 @@ func (m *Manager) subscription(ctx context.Context, topic, name string, t admin.
 		DuplicateWindow: parseDuration(t.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(nullable.Value(t.MaxMessageSizeInKilobytes)) << 10,
 		RequiresSession: nullable.Value(p.RequiresSession), Forwards: nullable.Value(p.ForwardTo) != "", DisabledForReceive: disabled(p.Status),
 		ForwardsDead: nullable.Value(p.ForwardDeadLetteredMessagesTo) != "", ForwardsDeadTo: entityName(p.ForwardDeadLetteredMessagesTo), Partitioned: nullable.Value(t.EnablePartitioning),
+		Unordered: t.SupportOrdering != nil && !*t.SupportOrdering,
 	}
 	return e, errors.Join(errs...)
 }

@@ -67,6 +67,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		MessageID:     idOf(m),
 		CorrelationID: correlationIDOf(m),
 		Count:         max(int(m.DeliveryCount), 1),
+		Entity:        r.entity,
 		Sequence:      nullable.Value(m.SequenceNumber),
 		LockedAt:      receivedAt,
 		Received:      receivedAt,

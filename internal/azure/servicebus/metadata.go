@@ -39,6 +39,9 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	if at := timeProperty(m, delivery.PropertyOriginalEnqueuedAt); !at.IsZero() && at.Before(meta.OriginalEnqueuedAt) {
 		meta.OriginalEnqueuedAt = at
 	}
+	if meta.FirstEnqueuedAt = timeProperty(m, delivery.PropertyFirstEnqueuedAt); meta.FirstEnqueuedAt.IsZero() {
+		meta.FirstEnqueuedAt = meta.OriginalEnqueuedAt
+	}
 	return meta
 }
 
@@ -106,8 +109,10 @@ func (d *lockedMessage) deadLetterProperties(s delivery.Settlement) map[string]a
 			properties[name] = amqpvalue.Literal(message.Line(text))
 		}
 	}
-	if _, carried := d.Properties[delivery.PropertyExpiresAt]; carried {
-		properties[delivery.PropertyExpiresAt] = ""
+	for _, name := range []string{delivery.PropertyExpiresAt, delivery.PropertyOutOfOrder} {
+		if _, carried := d.Properties[name]; carried {
+			properties[name] = ""
+		}
 	}
 	return properties
 }
@@ -118,6 +123,9 @@ func setOrigin(properties map[string]any, meta delivery.Metadata) {
 	properties[delivery.PropertyOriginalID] = amqpvalue.Literal(meta.OriginalID)
 	if !meta.OriginalEnqueuedAt.IsZero() {
 		properties[delivery.PropertyOriginalEnqueuedAt] = timeText(meta.OriginalEnqueuedAt)
+	}
+	if !meta.FirstEnqueuedAt.IsZero() && !meta.FirstEnqueuedAt.Equal(meta.OriginalEnqueuedAt) {
+		properties[delivery.PropertyFirstEnqueuedAt] = timeText(meta.FirstEnqueuedAt)
 	}
 	if !meta.RedeliveredAt.IsZero() { // a copy starts with a new delivery count
 		properties[delivery.PropertyRedeliveredAt] = timeText(meta.RedeliveredAt)

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/azure/servicebus/safesdk"
 	"oneeffect/internal/azure/watchdog"
 	"oneeffect/internal/core/concurrency"
+	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -277,8 +278,14 @@ func (r *receiveLoop) recoverFrom(ctx, work context.Context, err error) bool {
 func (r *receiveLoop) dispatch(work context.Context, messages []*azservicebus.ReceivedMessage) {
 	received := time.Now()
 	r.countReceived(work, len(messages))
+	batch := make([]*lockedMessage, 0, 16)
 	for _, m := range messages {
 		d := r.lockedOnLink(work, m, received)
+		if batch = append(batch, d); r.Received != nil {
+			r.Received(delivery.Waiting{Delivery: d.Delivery, BodyErr: d.bodyErr})
+		}
+	}
+	for _, d := range batch {
 		d.returned = r.returns(d)
 		if d.queued() {
 			r.topUps = topUps

@@ -52,6 +52,8 @@ type Receiver struct {
 	// Gate, if set, is called before each receive. It blocks until the handler can run a task or ctx is
 	// cancelled, and returns true in the first case.
 	Gate func(ctx context.Context) (open bool)
+	// Received, if set, gets every message of a batch before any of them is handled. It must not block.
+	Received func(delivery.Waiting)
 	// Yield, if set, is called after each settlement. It reports whether other receivers should get the next messages.
 	Yield func() bool
 	// ClockSkew, if set, returns how far Azure's clocks are ahead of the local one (servicebus/S17). It must not block.

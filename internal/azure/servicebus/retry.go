@@ -158,6 +158,9 @@ func (r *receiveLoop) sendRetry(ctx context.Context, d *lockedMessage, s deliver
 			properties[name] = int64(count)
 		}
 	}
+	if s.Position != "" {
+		properties[delivery.PropertyPosition] = s.Position
+	}
 	if !s.NotAfter.IsZero() {
 		properties[delivery.PropertyNotAfter] = timeText(s.NotAfter)
 	}

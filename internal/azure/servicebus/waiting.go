@@ -36,16 +36,21 @@ func (c *Client) PeekWaiting(ctx context.Context, entity string, limit int, visi
 			if limit--; limit < 0 {
 				return true, nil
 			}
-			p := delivery.Waiting{Deferred: m.State == azservicebus.MessageStateDeferred, Delivery: delivery.Delivery{
-				Metadata: metadataOf(m), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Count: int(m.DeliveryCount), Sequence: nullable.Value(m.SequenceNumber),
-			}}
-			if p.BodyErr = undecodable(m); p.BodyErr == nil {
-				p.Body, p.BodyErr = anyBodyOf(m)
-			}
+			p := waitingOf(m)
 			if err := visit(p); err != nil {
 				return false, err
 			}
 			from = max(from, p.Sequence+1)
 		}
 	}
+}
+
+func waitingOf(m *azservicebus.ReceivedMessage) delivery.Waiting {
+	w := delivery.Waiting{Deferred: m.State == azservicebus.MessageStateDeferred, Scheduled: m.State == azservicebus.MessageStateScheduled, Delivery: delivery.Delivery{
+		Metadata: metadataOf(m), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Count: int(m.DeliveryCount), Sequence: nullable.Value(m.SequenceNumber),
+	}}
+	if w.BodyErr = undecodable(m); w.BodyErr == nil {
+		w.Body, w.BodyErr = anyBodyOf(m)
+	}
+	return w
 }

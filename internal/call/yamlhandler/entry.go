@@ -39,6 +39,7 @@ type entry struct {
 		TenantConcurrency *int   `yaml:"tenantConcurrency"`
 
 		Exclusive scalar `yaml:"exclusive"`
+		Ordered   bool   `yaml:"ordered"`
 	} `yaml:"limits"`
 	Previous bool              `yaml:"previous"`
 	Schedule *scheduleEntry    `yaml:"schedule"`
@@ -110,6 +111,9 @@ func (p *parser) handler(item *yaml.Node) Declared {
 	d.Exclusive = p.exclusive(item, e.Limits.Exclusive)
 	if d.Exclusive != nil {
 		p.warnOfBlockedKeys(d)
+	}
+	if d.Ordered = e.Limits.Ordered; d.Ordered && !hasLimit(item, "exclusive", e.Limits.Exclusive) {
+		p.errorf(at(item, "limits", "ordered"), "limits.ordered needs the key whose tasks it orders: add limits.exclusive, such as %s", exampleKey)
 	}
 	d.Labels = p.labels(item, e.Labels)
 	d.Limits.FleetRate = message.Rate(e.Limits.FleetRate)

@@ -111,7 +111,7 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 // add creates a declared handler. It reads secret and certificate files, but sends no request.
 func (l *Loaded) add(d Declared, o Options) error {
 	o.taskType = d.Type
-	h := &handler.Handler{Type: d.Type, Retry: d.Retry, Limits: d.Limits, Tenants: d.Tenants, Exclusive: d.Exclusive, Labels: d.Labels, Schedule: d.Schedule}
+	h := &handler.Handler{Type: d.Type, Retry: d.Retry, Limits: d.Limits, Tenants: d.Tenants, Exclusive: d.Exclusive, Ordered: d.Ordered, Labels: d.Labels, Schedule: d.Schedule}
 	h.IsPrevious = d.Previous
 	var errs []error
 	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {
@@ -165,6 +165,7 @@ type Declared struct {
 	Schedule *message.Schedule
 	Warnings []string // likely errors that do not prevent loading, each with its line
 
+	Ordered   bool
 	Exclusive func(context.Context, handler.Call) (string, error)      // see handler.Handler
 	Labels    func(context.Context, []byte) (map[string]string, error) // see handler.Handler
 }

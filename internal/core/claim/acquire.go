@@ -257,7 +257,7 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
 	next.beginAttempt(&a.req)
-	next.noteFirstMessage(a.req.Origin)
+	next.noteFirstMessage(a.req.Origin, a.req.EnqueuedAt)
 	next.Secret = cmp.Or(old.Secret, a.req.Secret)
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
 		next.Attempts[n-1].Lease = old.LeaseSeconds

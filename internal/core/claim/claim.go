@@ -110,6 +110,8 @@ type Claim struct {
 	Origin *Origin `json:"origin,omitzero"`
 	// FirstMessage has the MessageId that the handler gets in every attempt (C40). Read it through FirstMessageID.
 	FirstMessage *FirstMessage `json:"firstMessage,omitzero"`
+	// EnqueuedAt is when the message of the task's first attempt was enqueued. The handler gets it in every attempt (C40).
+	EnqueuedAt time.Time `json:"enqueuedAt,omitzero"`
 	// Carrier identifies the message that continues a workflow. It is set once the wake-up message of a signal has
 	// replaced the producer's message (C27).
 	Carrier Carrier `json:"carrier,omitzero"`

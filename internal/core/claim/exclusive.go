@@ -38,7 +38,7 @@ func (c *Claim) beginAttempt(r *Request) {
 // exclude records the task's wait for its key, and returns what the claim then waits for.
 func (c *Claim) exclude(wait journal.ExclusionWait) Waiting {
 	c.Exclusion.Wait = wait
-	return Waiting{Reason: WaitExclusive, Description: DescribeExclusionWait(wait.Holder), Fence: c.Fence}
+	return Waiting{Reason: WaitExclusive, Description: wait.Describe(), Fence: c.Fence}
 }
 
 // Excluded reports whether the task waits for its exclusive key, as Exclusion.Wait describes. c may be nil.
@@ -150,6 +150,3 @@ func (m *Manager) RefreshExclusionWait(ctx context.Context, c *Claim, holder str
 	}
 	return nil
 }
-
-// DescribeExclusionWait returns the Waiting.Description of a task that waits for the given holder.
-func DescribeExclusionWait(holder string) string { return "task " + holder + " has its exclusive key" }

@@ -1,5 +1,7 @@
 package claim
 
+import "time"
+
 // A producer may resend a task's message under another MessageId, and the resend may continue the task. A handler that
 // derives an idempotency key from that id must still send the same key, so the claim records the id (C40).
 
@@ -20,7 +22,10 @@ func (c *Claim) FirstMessageID() (string, bool) {
 
 // noteFirstMessage records the message of the attempt that is about to start, unless an earlier attempt has had the
 // present payload. That one may have used another id.
-func (c *Claim) noteFirstMessage(from *Origin) {
+func (c *Claim) noteFirstMessage(from *Origin, enqueuedAt time.Time) {
+	if from != nil && c.EnqueuedAt.IsZero() {
+		c.EnqueuedAt = enqueuedAt.UTC()
+	}
 	_, recorded := c.FirstMessageID()
 	if n := len(c.Attempts); from != nil && !recorded && (n == 0 || c.Attempts[n-1].KeyRun < min(c.KeyRun, c.RepairedIn())) {
 		c.FirstMessage = &FirstMessage{ID: from.MessageID, RepairedIn: c.RepairedIn()}

@@ -14,12 +14,13 @@ type Request struct {
 	Previous []Handler // the type's previous handlers, one of which may take the place of Handler
 	Source   Source
 
-	Deadlines Deadlines // if the handler has changed, limits the wait for a worker that still has the old handler
-	NotAfter  time.Time // Deadlines.NotAfter, or a later time that a workflow's wait has put in the message
-	Resumes   bool      // the message continues a task that may have had an effect, or a failed run, so it never creates the claim
-	Carrier   string    // identifies the message that carries the task: its original MessageId, which retries retain
-	Signals   int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
-	WakeUp    string    // if a signal on an existing queue caused this message: the id of that wake-up
+	Deadlines  Deadlines // if the handler has changed, limits the wait for a worker that still has the old handler
+	NotAfter   time.Time // Deadlines.NotAfter, or a later time that a workflow's wait has put in the message
+	Resumes    bool      // the message continues a task that may have had an effect, or a failed run, so it never creates the claim
+	Carrier    string    // identifies the message that carries the task: its original MessageId, which retries retain
+	EnqueuedAt time.Time // on an existing queue: when the producer's message was enqueued
+	Signals    int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
+	WakeUp     string    // if a signal on an existing queue caused this message: the id of that wake-up
 
 	Now           func() time.Time
 	ReadFirst     bool          // read before writing; set for a redelivery, whose create would conflict

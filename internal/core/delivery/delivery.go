@@ -13,6 +13,7 @@ const PropertyPrefix = "oneeffect-"
 const (
 	PropertyOriginalID         = "oneeffect-original-id"
 	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // Metadata.OriginalEnqueuedAt, in RFC 3339
+	PropertyFirstEnqueuedAt    = "oneeffect-first-enqueued-at"    // Metadata.FirstEnqueuedAt, in RFC 3339, if a replay has changed the above
 	PropertyOriginalIDType     = "oneeffect-original-id-type"     // ulong, uuid or binary; absent for a string
 	PropertyExpiresAt          = "oneeffect-expires-at"           // Metadata.ExpiresAt, in RFC 3339
 	PropertyNotAfter           = "oneeffect-not-after"            // Delivery.NotAfter, in RFC 3339
@@ -50,7 +51,8 @@ type Metadata struct {
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId
 	OriginalIDType     string         // the AMQP type of OriginalID; empty for a string
-	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
+	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message; a replay may move it, because it sets the task's age
+	FirstEnqueuedAt    time.Time      // OriginalEnqueuedAt as it was before any replay
 	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, or in a replay
 	RedeliveredAt      time.Time      // when the first of its messages that was delivered more than once was enqueued, or zero
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
@@ -72,6 +74,7 @@ type Delivery struct {
 	NotAfter            time.Time     // no attempt starts after this time; set if the message must not create its claim
 	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
+	Entity              string        // the queue or subscription from which it was received
 	Sequence            int64         // the Service Bus sequence number
 	LockedAt            time.Time     // broker time at which the lock was acquired: LockedUntil minus Lock
 	Received            time.Time     // this process's time at LockedAt, or a little later

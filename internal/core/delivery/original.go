@@ -19,6 +19,6 @@ func (d Delivery) Original(payload []byte) message.Original {
 	})
 	return message.Original{
 		Body: d.Body, Payload: payload, Properties: properties,
-		MessageID: d.OriginalID, Subject: d.Subject, CorrelationID: d.CorrelationID, SessionID: d.SessionID,
+		MessageID: d.OriginalID, Subject: d.Subject, CorrelationID: d.CorrelationID, SessionID: d.SessionID, EnqueuedAt: d.FirstEnqueuedAt.UTC(),
 	}
 }

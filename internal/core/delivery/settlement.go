@@ -19,6 +19,7 @@ type Settlement struct {
 	Wake                <-chan struct{} // ScheduleRetry: if the message waits locked, closing this channel ends the wait
 	Watch               Watch           // ScheduleRetry: if set, runs before the retry is scheduled, and may make it due at once
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
+	Position            string          // ScheduleRetry: if set, stored on the retry as PropertyPosition
 	Alone               bool            // ScheduleRetry: call the handler again once the process holds no other message
 	Claim               string          // DeadLetter: the id of the task's claim; if set, stored on the message. Alone: logged, with Type
 	Failed              FailedRun       // DeadLetter: the run that failed; if set, it is stored on the message

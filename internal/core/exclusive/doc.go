@@ -33,4 +33,31 @@
 //	X9  Before a worker dead-letters an expired message, it clears the claim's key, if no worker holds the
 //	    claim, its effect is none and it has finished no step. The task then starts like a new one.
 //	X10 An erase never blocks a key that is free.
+//
+// # Order
+//
+// The item of an ordered key also has a line. An original is a message as its producer, or a start, has sent it. Workers
+// receive originals in any order, so each peeks at the earlier ones that it has not received, and enters them too:
+//
+//	survey the source ─▶ acquire the claim ─▶ enter the line ─▶ check its front ─▶ write the item ─▶ run
+//
+// Source is a worker's view of one entity, and Entry one place in a line. This rests on an assumption that Microsoft does not
+// document: a peek is as current as a receive.
+//
+//	O1  X1 to X3 decide exclusion. The line decides only who is next, so its loss costs order, never a second effect.
+//	O2  Before an original takes a key or enters a line, its worker has accounted for every lower sequence number: it has
+//	    received that message, has peeked at it, or a peek has passed it.
+//	O3  The write that enters an original, or gives it the key, also enters every earlier one with that key.
+//	O4  An original is replaced by a scheduled copy only after its task has a claim, and is the holder or in the line.
+//	O5  A task takes the key only if the holder frees it and every earlier entry is gone.
+//	O6  An entry is gone if its claim has completed or is cancelled. Unless the claim keeps its place, it is also gone
+//	    once a peek no longer shows its message, and the primary replica, read afterwards, has no claim that does.
+//	O7  A task's earliest entry counts, whichever of its messages arrives.
+//	O8  A peek that fails, is empty, or skips the worker's own locked message proves nothing. That message stays locked.
+//	    A short page is not the end.
+//	O9  The peeks of all workers together spend at most half of the namespace's credits.
+//	O10 A waiter's limit is that of X6. A waiter that fails leaves the line, and later tasks run.
+//	O11 A dead letter that returns runs only if its task has kept its key or its place, or an operator has replayed it out
+//	    of order.
+//	O12 No original is left at or below a source's floor. A view starts again if its entity has been recreated.
 package exclusive

@@ -15,6 +15,11 @@ type Item struct {
 	Holder string     // the id of that task's claim
 	Since  time.Time  // when it took the key, by the clock of Service Bus; sets how, and how long, waiters wait
 	ETag   claim.ETag // empty if the key has no item
+
+	// Only ordered tasks change these. Holder is empty until one of them has taken the key.
+	Line    []Entry       // the tasks that wait, first to last
+	Through []Position    // by source: every original with the key up to here has been entered
+	Pace    time.Duration // a low estimate of the time from one holder to the next
 }
 
 // Store holds one Item per key, which is a Hash. Its errors wrap those of package message.
@@ -32,7 +37,11 @@ type Keys struct {
 	Store  Store
 	Claims *claim.Manager
 
-	lines lines
+	// Only ordered tasks need these.
+	Pages   Pages
+	Sources []*Source // the worker's source and its retry queue
+
+	room room
 }
 
 // maxRounds limits how often Take starts again after a conflict or a failed request.
@@ -80,14 +89,20 @@ func (k *Keys) take(ctx context.Context, c *claim.Claim, now time.Time, read boo
 	return item, err
 }
 
-// Leave deletes the item that Take has written, if the claim frees the key, and wakes a waiter. ended is the claim as the
-// same attempt has last written it (X4). After an error the key is free all the same.
+// Leave deletes the item that Take has written, if the claim frees the key and the line is empty, and wakes a waiter.
+// ended is the claim as the same attempt has last written it (X4). After an error the key is free all the same.
 func (k *Keys) Leave(ctx context.Context, ended claim.Claim, item Item) error {
 	key := ended.Exclusion.Key
 	if !Free(key, &claim.Stored{Claim: ended}) {
 		return nil
 	}
-	k.lines.wakeFirst(key) // the key is already free, so the waiter acquires its claim during the delete
+	if ended.Status == claim.StatusCompleted {
+		k.room.vacate(key, item)
+	}
+	k.room.wakeNext(key, item.Line) // the key is already free, so the waiter acquires its claim during the delete
+	if len(item.Line) > 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, k.Claims.Timeout)
 	defer cancel()
 	err := k.Store.Delete(ctx, key, item.ETag)

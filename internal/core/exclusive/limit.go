@@ -15,7 +15,7 @@ func (t *Turn) yieldTo(held Item, c *claim.Claim) journal.Decision {
 	if t.startsWait(c) {
 		wait = journal.ExclusionWait{Run: c.Run, Since: now}
 	}
-	wait.Holder, wait.At, wait.Until = held.Holder, now, t.waitEnd(wait, held)
+	wait.Holder, wait.At, wait.Until, wait.InLine = held.Holder, now, t.waitEnd(wait, held), t.arrival != nil
 	if now.Before(wait.Until) {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{ExclusionWait: &wait}}
 	}
@@ -24,7 +24,7 @@ func (t *Turn) yieldTo(held Item, c *claim.Claim) journal.Decision {
 		advice = "the key keeps changing hands, so replay this task once fewer wait for it"
 	}
 	return failWithoutKey(*c, message.DeadlinePassed, fmt.Sprintf("waited %v, and %s: %s",
-		now.Sub(wait.Since).Round(time.Second), claim.DescribeExclusionWait(held.Holder), advice))
+		now.Sub(wait.Since).Round(time.Second), wait.Describe(), advice))
 }
 
 // startsWait reports whether the claim has no wait that this delivery continues. A waiter whose message has expired or

@@ -2,93 +2,177 @@ package exclusive
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"oneeffect/internal/core/claim"
+	"oneeffect/internal/core/delivery"
 )
 
-const (
-	// The limits of all lines in one worker. Even with full queues of tenants, they are below those at which its receiver stops.
-	maxPlaces, maxBytes = 400, 4 << 20
-	// A line may grow to 1/lineShare of the free places, so that some remain for the next key. A single key gets 100.
-	lineShare = 3
-)
-
-// lines has the messages that wait locked in this process, by key and oldest first. The zero value is empty.
-type lines struct {
-	mu            sync.Mutex
-	byKey         map[string][]*place
-	places, bytes int
+// Position is when and where a task's first message was enqueued.
+type Position struct {
+	At     int64  `json:"at"`           // in Unix milliseconds
+	Seq    int64  `json:"seq,omitzero"` // the original's sequence number; zero if the task has none, like a child
+	Source string `json:"in,omitzero"`  // the Source.Name of that original
 }
 
-// place is one message in a line.
-type place struct {
-	key      string
-	enqueued time.Time
-	size     int
-
-	woken context.Context // cancelled when the place is taken out of its line
-	wake  context.CancelFunc
-	lead  context.CancelFunc // cancels the last result of untilFirst
+// before compares sequence numbers if both are of one entity, and otherwise times. A lower number with a later time is of
+// a recreated entity.
+func (p Position) before(o Position) bool {
+	if p.Seq > 0 && p.Source == o.Source {
+		return p.Seq < o.Seq && p.At <= o.At || p.Seq > o.Seq && p.At < o.At
+	}
+	return p.At < o.At
 }
 
-// join returns a new place, which the caller must leave, or nil if the line is full.
-func (l *lines) join(key string, enqueued time.Time, size int) *place {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	line := l.byKey[key]
-	if len(line)*lineShare >= maxPlaces-l.places || l.bytes+size > maxBytes {
-		return nil
+// String returns the value of delivery.PropertyPosition.
+func (p Position) String() string { return fmt.Sprint(p.At, " ", p.Seq, " ", p.Source) }
+
+// carriedPosition returns the position of a message that is not an original.
+func carriedPosition(d *delivery.Delivery) (p Position) {
+	_, err := fmt.Sscan(d.Text(delivery.PropertyPosition), &p.At, &p.Seq, &p.Source)
+	if err != nil || p.Seq < 1 || len(p.Source) != sourceNameLength {
+		return Position{At: d.FirstEnqueuedAt.UnixMilli()}
 	}
-	p := &place{key: key, enqueued: enqueued, size: size, lead: func() {}}
-	p.woken, p.wake = context.WithCancel(context.Background())
-	at := len(line)
-	for at > 0 && line[at-1].enqueued.After(enqueued) {
-		at--
-	}
-	l.set(key, slices.Insert(line, at, p))
-	l.places, l.bytes = l.places+1, l.bytes+size
 	return p
 }
 
-// leave frees a place, and reports whether it was woken.
-func (l *lines) leave(p *place) (woken bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	defer p.wake()
-	l.set(p.key, slices.DeleteFunc(l.byKey[p.key], func(other *place) bool { return other == p }))
-	l.places, l.bytes = l.places-1, l.bytes-p.size
-	return p.woken.Err() != nil
+// Entry is one message's place in the line of its key, or stands for a page of such entries. It never changes.
+type Entry struct {
+	Position          // for a page, that of its first entry
+	Task     string   `json:"task,omitzero"`     // the claim id that the message has under the present settings
+	Formers  []string `json:"formers,omitempty"` // the ids under which its claim may exist instead (worker/W8)
+
+	Page  string `json:"page,omitzero"`  // the page's id
+	Until int64  `json:"until,omitzero"` // At of the page's last entry
 }
 
-// untilFirst returns a context that is cancelled once p is the first of its line, or woken.
-func (l *lines) untilFirst(p *place) (ctx context.Context) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	ctx, p.lead = context.WithCancel(p.woken)
-	l.set(p.key, l.byKey[p.key])
-	return ctx
+func isPage(e Entry) bool { return e.Page != "" }
+
+// Pages stores the far parts of long lines, because the cost of a write grows with its item. A page never changes. It is
+// written before an item refers to it, and expires after the last of its tasks could have run.
+type Pages interface {
+	// ReadPage reads from the primary replica. A page that does not exist is empty.
+	ReadPage(ctx context.Context, id string) ([]Entry, error)
+	CreatePage(ctx context.Context, id string, entries []Entry) error
+	DeletePage(ctx context.Context, id string) error
 }
 
-// wakeFirst lets the oldest message of a line try to take its key.
-func (l *lines) wakeFirst(key string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if line := l.byKey[key]; len(line) > 0 {
-		line[0].wake()
-		l.set(key, slices.Delete(line, 0, 1))
+// pageSize is the number of entries in a page. An item has about twice as many at most, and one for each page.
+const pageSize = 32
+
+// hasEntered reports whether the original at p has been entered, although it may since have left the line.
+func (i *Item) hasEntered(p Position) bool {
+	return slices.ContainsFunc(i.Through, func(t Position) bool { return t.Source == p.Source && p.Seq <= t.Seq && p.At <= t.At })
+}
+
+// find returns the index of the task's earliest entry (O7), or of the page that should have it, or -1.
+func (i *Item) find(own Entry) int {
+	at := slices.IndexFunc(i.Line, func(e Entry) bool { return e.Task == own.Task })
+	if at >= 0 || own.Seq > 0 && !i.hasEntered(own.Position) {
+		return at
+	}
+	for at, e := range slices.Backward(i.Line) {
+		if isPage(e) && !own.before(e.Position) && own.At <= e.Until {
+			return at
+		}
+	}
+	return -1
+}
+
+// Ahead returns how many entries precede the one at the given index.
+func (i *Item) Ahead(index int) (n int) {
+	for _, e := range i.Line[:index] {
+		if n++; isPage(e) {
+			n += pageSize - 1
+		}
+	}
+	return n
+}
+
+func (i *Item) insert(e Entry) {
+	at := len(i.Line)
+	for at > 0 && e.before(i.Line[at-1].Position) {
+		at--
+	}
+	i.Line = slices.Insert(i.Line, at, e)
+}
+
+// A draft is the next version of a key's item.
+type draft struct {
+	Item
+	key      string
+	changed  bool     // it differs from the stored version
+	unpacked []string // the pages that it no longer refers to
+}
+
+func newDraft(key string, stored Item, now time.Time) *draft {
+	stored.Line, stored.Through = slices.Clone(stored.Line), slices.Clone(stored.Through)
+	if stored.ETag == "" {
+		stored.Since = now
+	}
+	return &draft{Item: stored, key: key}
+}
+
+// enterOriginals adds those originals of one source that no write has entered yet. They must be all that are left up to the
+// last of them, in their order (O3).
+func (d *draft) enterOriginals(originals []Entry) {
+	for _, e := range originals {
+		if d.hasEntered(e.Position) {
+			continue
+		}
+		if e.Task != d.Holder {
+			d.insert(e)
+		}
+		d.Through = append(slices.DeleteFunc(d.Through, func(t Position) bool { return t.Source == e.Source }), e.Position)
+		d.changed = true
 	}
 }
 
-// set stores a line, and notifies its first place. The caller holds l.mu.
-func (l *lines) set(key string, line []*place) {
-	if len(line) == 0 {
-		delete(l.byKey, key)
-		return
+// enter adds a task that the line lacks, and reports whether it did.
+func (d *draft) enter(own Entry) bool {
+	if d.find(own) >= 0 {
+		return false
 	}
-	if l.byKey == nil {
-		l.byKey = map[string][]*place{}
+	d.insert(own)
+	d.changed = true
+	return true
+}
+
+// unpack replaces the entry of a page by that page's entries. If another worker has deleted the page, it has also changed
+// the item, so the draft cannot be saved.
+func (k *Keys) unpack(ctx context.Context, d *draft, index int) error {
+	id := d.Line[index].Page
+	entries, err := k.Pages.ReadPage(ctx, id)
+	if err == nil {
+		d.Line, d.unpacked, d.changed = slices.Replace(d.Line, index, index+1, entries...), append(d.unpacked, id), true
 	}
-	l.byKey[key] = line
-	line[0].lead()
+	return err
+}
+
+// save writes a draft conditionally, after it has moved a long tail into pages.
+func (k *Keys) save(ctx context.Context, d *draft) (err error) {
+	tail := len(d.Line)
+	for tail > 0 && !isPage(d.Line[tail-1]) {
+		tail--
+	}
+	if tail == 0 {
+		tail = pageSize
+	}
+	for ; len(d.Line)-tail >= pageSize; tail++ {
+		entries := d.Line[tail : tail+pageSize]
+		page := Entry{Position: entries[0].Position, Page: claim.Nonce(), Until: entries[pageSize-1].At}
+		if err := k.Pages.CreatePage(ctx, page.Page, entries); err != nil {
+			return err
+		}
+		d.Line = slices.Replace(d.Line, tail, tail+pageSize, page)
+	}
+	if d.ETag, err = k.Store.Write(ctx, d.key, d.Item); err != nil {
+		return err
+	}
+	for _, id := range d.unpacked {
+		_ = k.Pages.DeletePage(ctx, id) // otherwise it expires
+	}
+	return nil
 }

@@ -14,14 +14,17 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Turn takes one delivery past its task's key. A worker calls Await, Request, Take and Leave in this order, and Bars
-// before each step. For a task without a key, they do nothing.
+// Turn takes one delivery past its task's key. A worker calls Survey, Await, Request, Take, Leave and KeepPlace in this
+// order, and Bars before each step. For a task without a key, they do nothing.
 type Turn struct {
 	Keys     *Keys
 	Handler  *handler.Handler // nil if the worker has none for the task
 	Delivery *delivery.Delivery
 	Replayed *claim.Replayed // set if an operator has replayed the message
 	Attempt  Attempt
+
+	arrival  *arrival // set by Survey if the handler is ordered
+	standing Standing // set by Take for such a task
 
 	claimExists bool    // so a create would conflict
 	invalid     error   // why the handler has returned no key
@@ -67,6 +70,9 @@ func (t *Turn) Await(ctx context.Context) (s claim.State, err error) {
 	if !c.Excluded() || !d.BrokerNow().Before(c.Exclusion.Wait.Until) || c.LacksReplay(t.Replayed) {
 		return s, nil
 	}
+	if t.arrival != nil {
+		return t.awaitInLine(ctx, c)
+	}
 	held, _ := t.Keys.Look(ctx, c.Exclusion.Key, c.ID)
 	if held.Holder != "" {
 		s.Kind, s.Claim = claim.Busy, *c
@@ -80,21 +86,26 @@ func (t *Turn) Request(ctx context.Context, req *claim.Request, c handler.Call) 
 	if !t.declared() {
 		return
 	}
+	req.ReadFirst = req.ReadFirst || t.claimExists
+	req.ExclusiveKey, t.invalid = Derive(ctx, t.Handler, c)
+}
+
+// Derive returns the Hash of the key that an exclusive handler derives from c, or why it has none.
+func Derive(ctx context.Context, h *handler.Handler, c handler.Call) (_ string, err error) {
 	defer func() {
 		p := recover()
 		if p != nil {
-			t.invalid = fmt.Errorf("its function panicked: %s", workflow.PanicText(p))
+			err = fmt.Errorf("its function panicked: %s", workflow.PanicText(p))
 		}
 	}()
-	req.ReadFirst = req.ReadFirst || t.claimExists
-	key, err := t.Handler.Exclusive(context.WithoutCancel(ctx), c) // a shutdown must not fail the task
+	key, err := h.Exclusive(context.WithoutCancel(ctx), c) // a shutdown must not fail the task
 	if err == nil && key == "" {
 		err = errors.New("it is empty")
 	}
-	t.invalid = err
-	if err == nil {
-		req.ExclusiveKey = Hash(key)
+	if err != nil {
+		return "", err
 	}
+	return Hash(key), nil
 }
 
 // Take returns the decision to continue if the task, whose claim the caller has acquired, may run its steps (X1).
@@ -120,7 +131,7 @@ func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
 		return rejectChild(c, above.ID)
 	}
 	now := t.Delivery.BrokerNow()
-	item, err := t.Keys.Take(ctx, &c, now)
+	item, err := t.takeKey(ctx, &c, now)
 	if err == nil && item.Holder == c.ID && c.Exclusion.Wait.Holder != "" {
 		err = lease.EndExclusionWait(ctx, now.Add(t.Handler.DeadlineLength()))
 	}
@@ -132,6 +143,15 @@ func (t *Turn) Take(ctx context.Context, lease *claim.Lease) journal.Decision {
 		return t.yieldTo(item, &c)
 	}
 	return proceed
+}
+
+// takeKey is Keys.Take, or its counterpart for an ordered task.
+func (t *Turn) takeKey(ctx context.Context, c *claim.Claim, now time.Time) (_ Item, err error) {
+	if t.arrival == nil {
+		return t.Keys.Take(ctx, c, now)
+	}
+	t.standing, err = t.Keys.takeInOrder(ctx, c, t.arrival, now)
+	return t.standing.held(), err
 }
 
 // runWithoutKey decides for a claim that has no key (X5).
@@ -184,7 +204,11 @@ func (t *Turn) Leave(ctx context.Context, s *claim.State) (watch delivery.Watch,
 	case t.item.Holder == s.Claim.ID:
 		err = t.Keys.Leave(context.WithoutCancel(ctx), s.Claim, t.item)
 	case s.Claim.Excluded():
-		s.Wait, err = t.Keys.Wait(ctx, t.Delivery, &s.Claim, t.item, s.Claim.Exclusion.Wait.Until)
+		if until := s.Claim.Exclusion.Wait.Until; t.arrival != nil {
+			s.Wait, err = t.Keys.waitInLine(ctx, t.Delivery, &s.Claim, t.standing, until)
+		} else {
+			s.Wait, err = t.Keys.Wait(ctx, t.Delivery, &s.Claim, t.item, until)
+		}
 		if s.Wait == 0 {
 			watch = atOnce{}
 		}

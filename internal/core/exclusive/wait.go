@@ -10,11 +10,11 @@ import (
 )
 
 // A scheduled message takes at least a second, which would leave a key of short tasks idle most of the time. So while a
-// key changes hands often, its waiters stay locked in a line, without a slot. Behind a long task, they are scheduled.
+// key changes hands often, its waiters stay locked in the room, without a slot. Behind a long task, they are scheduled.
 const (
-	// longestPark is how long a message stays in a line. None joins behind a holder that has had its key for this long.
+	// longestPark is how long a message stays in the room. None joins behind a holder that has had its key for this long.
 	longestPark = 30 * time.Second
-	// The first of a line checks for the end of a holder in another process after a fifth of that holder's time so far,
+	// The first of a key checks for the end of a holder in another process after a fifth of that holder's time so far,
 	// and at most this often.
 	shortestLook = 250 * time.Millisecond
 
@@ -39,13 +39,27 @@ func (k *Keys) Wait(ctx context.Context, d *delivery.Delivery, c *claim.Claim, h
 	return max(min(delay, wait.Until.Sub(now)), time.Second), err
 }
 
-// park waits in the key's line, unless that is full, and reports whether the key looks free.
+// park waits for any task's turn, and reports whether the key looks free.
 func (k *Keys) park(ctx context.Context, d *delivery.Delivery, c *claim.Claim) (free bool) {
-	p := k.lines.join(c.Exclusion.Key, d.OriginalEnqueuedAt, len(d.Body))
+	oldest := Entry{Position: Position{At: d.OriginalEnqueuedAt.UnixMilli()}}
+	return k.stayLocked(ctx, d, c, oldest, longestPark, shortestLook, func() (bool, time.Duration) {
+		held, err := k.Look(ctx, c.Exclusion.Key, c.ID)
+		if err != nil {
+			return false, 0
+		}
+		return held.Holder == "", max(d.BrokerNow().Sub(held.Since)/5, shortestLook)
+	})
+}
+
+// stayLocked waits in the room for up to limit, unless that is full, and reports whether the task should try to take its
+// key. Only the first message of a key calls look, for the first time after firstPause. look returns whether to try, and
+// otherwise the pause until its next call, or zero to stop waiting.
+func (k *Keys) stayLocked(ctx context.Context, d *delivery.Delivery, c *claim.Claim, e Entry, limit, firstPause time.Duration, look func() (bool, time.Duration)) (free bool) {
+	p := k.room.join(c.Exclusion.Key, e, len(d.Body))
 	if p == nil {
 		return false
 	}
-	end := time.Now().Add(min(longestPark, c.Exclusion.Wait.Until.Sub(d.BrokerNow())))
+	end := time.Now().Add(min(limit, c.Exclusion.Wait.Until.Sub(d.BrokerNow())))
 	// sleep frees the message's slot. It returns false if until is cancelled, or the message can no longer wait.
 	sleep := func(until context.Context, delay time.Duration) bool {
 		ctx, cancel := context.WithCancel(ctx)
@@ -53,17 +67,13 @@ func (k *Keys) park(ctx context.Context, d *delivery.Delivery, c *claim.Claim) (
 		defer context.AfterFunc(until, cancel)()
 		return time.Now().Before(end) && d.Slot.Wait(ctx, min(delay, time.Until(end))) && until.Err() == nil
 	}
-	for pause := shortestLook; !free && sleep(p.woken, pause); {
-		if behind := k.lines.untilFirst(p); behind.Err() == nil {
-			sleep(behind, longestPark)
-			pause = shortestLook // without one, a whole line would find the key free before its first task had taken it
+	for pause := firstPause; !free && pause > 0 && sleep(p.woken, pause); {
+		if behind := k.room.untilFirst(p); behind.Err() == nil {
+			sleep(behind, limit)
+			pause = firstPause // without one, all waiters would find the key free before the first had taken it
 			continue
 		}
-		held, err := k.Look(ctx, p.key, c.ID)
-		if err != nil {
-			break
-		}
-		free, pause = held.Holder == "", max(d.BrokerNow().Sub(held.Since)/5, shortestLook)
+		free, pause = look()
 	}
-	return k.lines.leave(p) || free
+	return k.room.leave(p) || free
 }

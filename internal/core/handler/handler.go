@@ -25,6 +25,8 @@ type Handler struct {
 	// Exclusive, if set, returns the key with which a task excludes others. c has the payload of the task's message, and no
 	// step. An error, a panic or an empty key fails the task.
 	Exclusive func(ctx context.Context, c Call) (string, error)
+	// Ordered makes the tasks of one exclusive key start in the order of their messages. It requires Exclusive.
+	Ordered bool
 	// Labels, if set, returns what a search finds a task by. It may return some labels together with an error. Neither
 	// that nor a panic fails the task.
 	Labels func(ctx context.Context, payload []byte) (map[string]string, error)

@@ -35,7 +35,7 @@ func Index(all []*Handler) (map[string]*Handler, error) {
 			errs = append(errs, fmt.Errorf("task type %s has two handlers with the same version: in Go, give the newer one another WithVersion; "+
 				"in YAML, leave the previous one and its variables as they were, and give the url of the current one a new variable", h.Type))
 		default:
-			h.Limits, h.Tenants, h.Exclusive, h.Labels, h.Deadline, h.Schedule = c.Limits, c.Tenants, c.Exclusive, c.Labels, c.Deadline, nil
+			h.Limits, h.Tenants, h.Exclusive, h.Ordered, h.Labels, h.Deadline, h.Schedule = c.Limits, c.Tenants, c.Exclusive, c.Ordered, c.Labels, c.Deadline, nil
 			c.Previous = append(c.Previous, h)
 		}
 	}

@@ -12,6 +12,16 @@ type ExclusionWait struct {
 	Run    int       `json:"run"`    // the run that waits
 	Since  time.Time `json:"since"`  // when that run, or its last replay, first found the key held
 	Until  time.Time `json:"until"`  // when the run fails, unless the key changes hands or its type is paused
+
+	InLine bool `json:"inLine,omitzero"` // the task is ordered, so Holder may be an earlier task that has not taken the key yet
+}
+
+// Describe returns what the task waits for.
+func (w ExclusionWait) Describe() string {
+	if w.InLine {
+		return "it is behind task " + w.Holder + " in the line of its exclusive key"
+	}
+	return "task " + w.Holder + " has its exclusive key"
 }
 
 // ForgetAttempts records that no attempt has called the pending step, because none has had the task's exclusive key

@@ -30,6 +30,8 @@ type attempt struct {
 
 	// firstID replaces the message's own id for the handler, if the task first ran under another; set by acquire.
 	firstID *string
+	// firstEnqueuedAt likewise replaces the message's time.
+	firstEnqueuedAt *time.Time
 
 	flow     *flow            // set by acquire, if the handler is a workflow
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
@@ -116,20 +118,28 @@ func (a *attempt) acquire(ctx context.Context) (claim.State, error) {
 	if id, ok := state.Claim.FirstMessageID(); ok && a.task.Origin != nil && id != a.task.Origin.MessageID {
 		a.firstID = &id
 	}
+	if at := state.Claim.EnqueuedAt; !at.IsZero() && !at.Equal(a.delivery.FirstEnqueuedAt) {
+		a.firstEnqueuedAt = new(at)
+	}
 	if state.Kind == claim.Acquired {
 		a.use(a.candidates()[0])
 	}
 	return state, err
 }
 
+func (a *attempt) identity() claim.Identity {
+	t := &a.task
+	return claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin}
+}
+
 func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
-		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.PayloadDigits(), Origin: t.Origin},
+		Identity: a.identity(),
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, IfNotFound: t.IfNotFound, SameDownstream: t.SameDownstream, NewKey: t.NewKey, Repair: t.Repair, Replayed: t.Replayed, Resubmitted: t.Resubmitted, Body: a.delivery.Body},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
 		Source:   t.Source, Deadlines: a.PausedDeadlines(), NotAfter: a.times.notAfter,
-		Resumes: a.resumes(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
+		Resumes: a.resumes(), Carrier: a.delivery.OriginalID, EnqueuedAt: a.delivery.FirstEnqueuedAt, Signals: t.Signals, WakeUp: t.WakeUp,
 		ReadFirst: a.delivery.Count > 1 || t.Queued || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 		Shared: a.delivery.Slot.Shared(), JustReleased: a.delivery.Retries > 0 && !a.delivery.InPlace,
 	}

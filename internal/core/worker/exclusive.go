@@ -17,6 +17,11 @@ type exclusion struct{ *attempt }
 
 func (g exclusion) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	g.turn = exclusive.Turn{Keys: g.ExclusiveKeys, Handler: g.handler, Delivery: &g.delivery, Replayed: g.task.Replayed, Attempt: g.attempt}
+	if g.turn.Ordered() {
+		if later, admitted = g.admitInOrder(ctx); !admitted {
+			return later, false
+		}
+	}
 	state, err := g.turn.Await(ctx)
 	g.warn(ctx, &state.Claim, err)
 	if state.Wait > 0 {

@@ -19,6 +19,8 @@ type Formers interface {
 	Adopt(ctx context.Context, w *Worker, t *Task) error
 	// Existing returns the id of such a claim, or "".
 	Existing(ctx context.Context, claims *claim.Manager) (string, error)
+	// IDs returns the ids that such a claim may have.
+	IDs() []string
 }
 
 // adoptFormer calls the task's hook, if it has one. An error or a claim.Busy state ends the delivery.

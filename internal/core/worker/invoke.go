@@ -121,13 +121,16 @@ func (a *attempt) newCall() handler.Call {
 	return c
 }
 
-// Original implements message.Source. It returns the message as its producer sent it, with the id under which the task
+// Original implements message.Source. It returns the message as its producer sent it, with the id and time under which the task
 // first ran (claim/C40). It is safe to call from a handler's goroutine.
 func (a *attempt) Original() message.Original {
 	m := a.delivery.Original(a.task.Payload)
 	m.Body = a.task.Body
 	if a.firstID != nil {
 		m.MessageID = *a.firstID
+	}
+	if a.firstEnqueuedAt != nil {
+		m.EnqueuedAt = *a.firstEnqueuedAt
 	}
 	return m
 }

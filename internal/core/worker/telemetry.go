@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/observe"
@@ -87,6 +88,19 @@ func NewCounters(meter metric.Meter, taskTypes ...string) (Counters, error) {
 		observe.Zero(c.tries, attrType, taskTypes, attrOutcome.String(effect))
 	}
 	return c, nil
+}
+
+// NewContradictions creates the metric of a worker that has an ordered handler, and returns the function that counts.
+func NewContradictions(meter metric.Meter) (func(context.Context, exclusive.Contradiction), error) {
+	b := observe.Builder{Meter: meter}
+	counter := b.Counter("oneeffect.worker.order_contradictions", "{message}", "Signs that a peek was not as current as a receive, by outcome: unseen or overtaken.")
+	if b.Err != nil {
+		return nil, b.Err
+	}
+	observe.Zero(counter, attrOutcome, []string{string(exclusive.Unseen), string(exclusive.Overtaken)})
+	return func(ctx context.Context, c exclusive.Contradiction) {
+		observe.Count(ctx, counter, attrOutcome.String(string(c)))
+	}, nil
 }
 
 // Renewed counts a lease renewal. claim.Manager calls it.

@@ -81,11 +81,11 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		d.TaskType.Set(&a.handler.Type)
 	}
 	if s, refused := a.refuseInherited(ctx); refused {
-		return s
+		return w.ExclusiveKeys.Hold(&d, s)
 	}
 	later, admitted := a.passGates(ctx) // may this delivery run now?
 	if !admitted {
-		return later
+		return a.keepPlace(ctx, later)
 	}
 	defer a.close()
 	state, err := a.acquire(ctx)       // 2, 7: create the claim, or take it over
@@ -94,7 +94,7 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}
 	state = a.leaveGates(ctx, state, err)
-	return a.publishAndSettle(ctx, state, err) // 11: publish the event; the receiver then settles
+	return a.keepPlace(ctx, a.publishAndSettle(ctx, state, err)) // 11: publish the event; the receiver then settles
 }
 
 // Wait returns when every handler has returned, or when ctx is cancelled. A handler that
@@ -201,7 +201,7 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 	summary := message.Line(err.Error())
 	s, level := delivery.Reject(message.InvalidMessage, summary), slog.LevelWarn
 	if fault, ok := errors.AsType[*DecoderFault](err); ok {
-		s, level = delivery.Hold(d.Count+d.ConsecutiveFailures), slog.LevelError
+		s, level = w.ExclusiveKeys.Hold(&d, delivery.Hold(d.Count+d.ConsecutiveFailures)), slog.LevelError
 		s.ConsecutiveFailures = d.ConsecutiveFailures + 1
 		if d.BrokerNow().After(message.Latest(fault.NotAfter, d.NotAfter)) {
 			s = delivery.Reject(message.TooOld, summary)

@@ -84,6 +84,8 @@ type Setup struct {
 	Succeeding map[string]string `json:"succeeding,omitempty"`
 	// Exclusive has the types whose handlers have an exclusive key, sorted. A registration of release 0.7.0 lacks it.
 	Exclusive []string `json:"exclusive,omitempty"`
+	// Ordered has those of them whose tasks start in the order of their messages.
+	Ordered []string `json:"ordered,omitempty"`
 	// Remembers is set if the worker remembers keys for good. It does not with -forget, or in release 0.8.0.
 	Remembers bool `json:"remembers,omitzero"`
 	// Schedules has the schedules that the worker runs, by type.
@@ -206,6 +208,21 @@ func (f Fleet) Current(source string) []Registration {
 	}
 	last := all[0].Workers[0]
 	return slices.DeleteFunc(all, func(r Registration) bool { return r.Workers[0].LastSeen.Before(last.StartedAt) })
+}
+
+// CountOrdering returns how many live workers have an ordered handler.
+func (f Fleet) CountOrdering() (n int) {
+	for _, r := range f.Registrations {
+		if len(r.Ordered) > 0 && r.Live(f.Now) {
+			n += len(r.Workers)
+		}
+	}
+	return n
+}
+
+// Orders reports whether a current worker of the source has an ordered handler.
+func (f Fleet) Orders(source string) bool {
+	return slices.ContainsFunc(f.Current(source), func(r Registration) bool { return len(r.Ordered) > 0 })
 }
 
 // Behind returns the live workers, of any namespace, that are not known to handle message.Format.

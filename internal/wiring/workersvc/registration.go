@@ -40,6 +40,7 @@ func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool)
 		}
 	}
 	setup.Exclusive = slices.DeleteFunc(slices.Clone(setup.Types), func(name string) bool { return handlers[name].Exclusive == nil })
+	setup.Ordered = orderedTypes(handlers)
 	if !existingQueue {
 		return setup
 	}

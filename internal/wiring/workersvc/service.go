@@ -49,6 +49,7 @@ type Service struct {
 	admission *admission.Controller
 	receiver  servicebus.Receiver
 	health    process.Health
+	sources   []*exclusive.Source       // empty unless a handler is ordered
 	joined    atomic.Pointer[time.Time] // set by join: when the consumer's workers began to receive
 
 	// The worker is built once, when the lock duration is known. Until then it is nil, and
@@ -139,7 +140,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		s.receiver.Yield = s.admission.Yields
 	}
 	s.receiver.Handled, s.health.Ready = s.health.Handled, s.Ready
-	return errors.Join(s.wireSendCheck(), s.wireStandalone())
+	return errors.Join(s.wireSendCheck(), s.wireStandalone(), s.wireOrder())
 }
 
 // handlerFor returns the function that handles deliveries. The first call builds the
@@ -222,7 +223,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 	if since := s.joined.Load(); since != nil {
 		w.ReceivingSince = *since
 	}
-	w.ExclusiveKeys = &exclusive.Keys{Store: s.conns.Cosmos.ExclusiveKeys(), Claims: w.Claims}
+	w.ExclusiveKeys = &exclusive.Keys{Store: s.conns.Cosmos.ExclusiveKeys(), Claims: w.Claims, Pages: s.conns.Cosmos.ExclusiveKeys(), Sources: s.sources}
 	return w
 }
 

@@ -18,6 +18,8 @@ import (
 func restrictingOption(handlers map[string]*handler.Handler) string {
 	for _, name := range slices.Sorted(maps.Keys(handlers)) {
 		switch h := handlers[name]; {
+		case h.Ordered:
+			return fmt.Sprintf("handler %q is ordered (WithOrdered or limits.ordered)", name)
 		case h.Exclusive != nil:
 			return fmt.Sprintf("handler %q is exclusive (WithExclusive or limits.exclusive)", name)
 		case h.Schedule != nil:

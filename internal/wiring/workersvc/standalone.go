@@ -153,6 +153,9 @@ func (s *Service) receive(ctx context.Context) error {
 	if err := s.confirmSource(ctx); err != nil {
 		return err
 	}
+	if err := s.confirmOrder(ctx); err != nil {
+		return err
+	}
 	if err := s.awaitContainers(ctx); err != nil {
 		return err
 	}
@@ -175,15 +178,17 @@ func (s *Service) receive(ctx context.Context) error {
 	defer stopWatching()
 	defer s.sweep(ctx)()
 	defer s.runSchedules(ctx)()
+	group, ctx := errgroup.WithContext(ctx)
+	s.maintainOrder(ctx, group)
 	if s.receiver.RetryQueue == "" {
-		return s.receiver.RunWith(ctx, s.handlerFor)
+		group.Go(func() error { return s.receiver.RunWith(ctx, s.handlerFor) })
+		return group.Wait()
 	}
 	source := s.receiver
 	source.Running = make(concurrency.Semaphore, s.cfg.Slots) // -slots limits both receivers together
 	retries := source
 	retries.Queue, retries.Topic, retries.Subscription, retries.RetryQueue = s.cfg.RetryQueue, "", "", ""
 	retries.Attachment, retries.Throttle = &s.retries, nil
-	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return source.RunWith(ctx, s.handlerFor) })
 	group.Go(func() error { return retries.RunWith(ctx, s.handlerFor) })
 	return group.Wait()

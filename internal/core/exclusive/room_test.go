@@ -4,28 +4,27 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"oneeffect/internal/core/concurrency"
 )
 
 // fillLine joins a line until it is full.
-func fillLine(l *lines, key string, size int) (places []*place) {
-	for p := l.join(key, time.Time{}, size); p != nil; p = l.join(key, time.Time{}, size) {
+func fillLine(l *room, key string, size int) (places []*place) {
+	for p := l.join(key, Entry{}, size); p != nil; p = l.join(key, Entry{}, size) {
 		places = append(places, p)
 	}
 	return places
 }
 
-func wantNoLines(t *testing.T, l *lines) {
+func wantNoLines(t *testing.T, l *room) {
 	t.Helper()
 	if len(l.byKey) != 0 || l.places != 0 || l.bytes != 0 {
 		t.Errorf("%d lines with %d places and %d bytes remain", len(l.byKey), l.places, l.bytes)
 	}
 }
 
-func TestLines_LeaveRoomForOtherKeys(t *testing.T) {
-	var l lines
+func TestRoom_LeavesPlacesForOtherKeys(t *testing.T) {
+	var l room
 	var all []*place
 	for i := range 2 * maxPlaces {
 		places := fillLine(&l, fmt.Sprint(i), 1)
@@ -35,7 +34,7 @@ func TestLines_LeaveRoomForOtherKeys(t *testing.T) {
 		all = append(all, places...)
 	}
 	if len(all) != maxPlaces || maxPlaces >= concurrency.MaxParked {
-		t.Errorf("all lines have %d places, want %d, and fewer than stop the receiver", len(all), maxPlaces)
+		t.Errorf("all room have %d places, want %d, and fewer than stop the receiver", len(all), maxPlaces)
 	}
 	for _, p := range all {
 		l.leave(p)
@@ -43,23 +42,23 @@ func TestLines_LeaveRoomForOtherKeys(t *testing.T) {
 	wantNoLines(t, &l)
 }
 
-func TestLines_LimitTheirBytes(t *testing.T) {
-	var l lines
+func TestRoom_LimitsItsBytes(t *testing.T) {
+	var l room
 	places := fillLine(&l, "a", maxBytes/4)
-	if len(places) != 4 || l.join("b", time.Time{}, 1) != nil {
+	if len(places) != 4 || l.join("b", Entry{}, 1) != nil {
 		t.Fatalf("%d messages of a quarter of the limit have joined, or one more byte has", len(places))
 	}
 	l.leave(places[0])
-	if l.join("b", time.Time{}, maxBytes/4) == nil {
+	if l.join("b", Entry{}, maxBytes/4) == nil {
 		t.Error("a message that has left still counts")
 	}
 }
 
-func TestLines_WakeTheOldestFirst(t *testing.T) {
-	var l lines
-	other, byAge := l.join("other", time.Time{}, 1), make([]*place, 4)
+func TestRoom_WakesTheOldestFirst(t *testing.T) {
+	var l room
+	other, byAge := l.join("other", Entry{}, 1), make([]*place, 4)
 	for _, i := range []int{1, 3, 0, 2} {
-		byAge[i] = l.join("a", time.Unix(int64(i), 0), 1)
+		byAge[i] = l.join("a", Entry{Position: Position{At: int64(i)}}, 1)
 	}
 	var behind []context.Context
 	for _, p := range byAge {
@@ -71,11 +70,11 @@ func TestLines_WakeTheOldestFirst(t *testing.T) {
 				t.Errorf("after %d have left, place %d is the first: %t", i, j, first)
 			}
 		}
-		if l.wakeFirst("a"); !l.leave(p) {
+		if l.wakeNext("a", nil); !l.leave(p) {
 			t.Errorf("place %d was not woken", i)
 		}
 	}
-	if l.wakeFirst("a"); l.leave(other) {
+	if l.wakeNext("a", nil); l.leave(other) {
 		t.Error("the line of another key was woken")
 	}
 	wantNoLines(t, &l)
