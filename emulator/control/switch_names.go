@@ -76,6 +76,8 @@ var knownSwitches = map[string]knownSwitch{
 	"servicebus.stripped-annotations": {off: "senders can set annotations reserved for the broker"},
 	"servicebus.exact-annotations":    {off: "active messages carry an annotation with their state"},
 	"servicebus.peek-unlocked":        {off: "peeking exposes other receivers' locks"},
+	"servicebus.peek-full":            {off: "a peek is short: it returns at most two messages, however many there are"},
+	"servicebus.peek-current":         {off: "a peek is late: it omits the messages that were enqueued in the last second"},
 	"servicebus.delivery-tag":         {off: "delivery tags have the bytes of the lock token in the wrong order"},
 
 	// Connections, links and authorisation.

@@ -13,6 +13,7 @@ const (
 	// maxPeek and maxPeekBytes limit the number and total size of the messages that one peek returns.
 	maxPeek      = 250
 	maxPeekBytes = 1 << 20
+	shortPeek    = 2 // replaces maxPeek while the switch servicebus.peek-full is off
 	// maxNumbers limits the lock tokens or sequence numbers in one request.
 	maxNumbers = 5_000
 )

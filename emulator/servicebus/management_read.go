@@ -28,6 +28,9 @@ func (n *management) peek(body amqp.Map) (plan, error) {
 	return plan{op: control.Op{Operation: "peek", Body: fmt.Appendf(nil, `{"from-sequence-number":%d}`, from)}, run: func() reply {
 		var list amqp.List
 		size, want := 0, int(min(count, maxPeek))
+		if n.connection.server.hub.Off("servicebus.peek-full") {
+			want = min(want, shortPeek)
+		}
 		for len(list) < want {
 			found := n.entity.Peek(from, want)
 			for _, d := range found {

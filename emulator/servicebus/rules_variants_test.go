@@ -85,6 +85,8 @@ var rules = []guarded{
 	{"annotations of the broker are stripped from what is sent", "stripped-annotations", "TestSend_StripsBrokerAnnotations"},
 	{"an active message carries no more than it should", "exact-annotations", "TestMessage_HasExactSectionsAndAnnotations"},
 	{"peeking shows no locks", "peek-unlocked", "TestPeek_DoesNotLock"},
+	{"a peek returns as many messages as it requests", "peek-full", "TestPeek_IsFullAndCurrent"},
+	{"a peek shows a message at once", "peek-current", "TestPeek_IsFullAndCurrent"},
 	{"the delivery tag is the lock token as a Guid", "delivery-tag", "TestLock_DeliveryTagIsTokenAsGuid"},
 
 	{"$cbs is free again when its session ends", "cbs-freed", "TestCBS_OneConnectionAuthorizesManyEntities"},

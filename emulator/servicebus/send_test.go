@@ -235,6 +235,16 @@ func TestTopic_FansOutToSubscriptions(t *testing.T) {
 	})
 }
 
+func TestPeek_IsFullAndCurrent(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.send("tasks", "a", "b", "c")
+		peeked, err := w.receiver(w.client("worker-1"), "tasks").PeekMessages(w.ctx, 10, nil)
+		if w.must(err); len(peeked) != 3 {
+			t.Errorf("peeked %d of 3 messages", len(peeked))
+		}
+	})
+}
+
 func TestPeek_DoesNotLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a", "b")

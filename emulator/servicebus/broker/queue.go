@@ -312,6 +312,9 @@ func (q *Queue) lifetime(m *Message) time.Duration {
 	return min(m.TimeToLive, q.config.TimeToLive)
 }
 
+// latePeek is how far a peek lags while the switch servicebus.peek-current is off.
+const latePeek = time.Second
+
 // Peek returns up to n messages in any state, starting at the given sequence number, without locking them.
 func (q *Queue) Peek(from int64, n int) []*Delivery {
 	q.begin()
@@ -319,6 +322,9 @@ func (q *Queue) Peek(from int64, n int) []*Delivery {
 	var found []*Delivery
 	for _, e := range q.peekable(from, n) {
 		d := q.delivery(e)
+		if q.hub.Off("servicebus.peek-current") && e.state != Scheduled && q.hub.Now().Sub(d.EnqueuedAt) < latePeek {
+			break
+		}
 		if !q.hub.Off("servicebus.peek-unlocked") {
 			d.Token, d.LockedUntil = Token{}, time.Time{}
 		}
