@@ -19,6 +19,7 @@ const (
 	FieldForce  = "force"
 
 	FieldForgetSignals = "forgetSignals"
+	FieldOutOfOrder    = "outOfOrder"
 	FieldEarly         = "early"
 )
 

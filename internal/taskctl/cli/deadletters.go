@@ -306,6 +306,7 @@ repeat it with that after an interruption, to exclude tasks that have failed aga
 	flags.IntVar(&r.run, "run", 0, "with one key or id: replay it only if this run is its last")
 	flags.BoolVar(&r.newKey, "new-key", false, "use a new idempotency key: after a stored rejection, for a message that corrects one without an effect, or to start an exclusive workflow again whose read is outdated")
 	flags.BoolVar(&r.forget, "forget-signals", false, "with --payload or --new-key: let a task that has received a signal start over as if it had received none")
+	flags.BoolVar(&r.outOfOrder, "out-of-order", false, "let a task of an ordered handler run although later tasks with its key may have run, whose changes it could overwrite")
 	flags.StringVar(&r.payloadFlag, "payload", "", "with one task: replace its payload with this text, @file or - for standard input")
 	flags.DurationVar(&r.settle, "replay-settle", defaultReplaySettle, "on an existing queue, the replay delay: time after a failure during which an assertion or --if-not-found is rejected, because the last call may still take effect")
 	for _, other := range []string{"assert-not-applied", "new-key", "payload", "forget-signals", "through"} {

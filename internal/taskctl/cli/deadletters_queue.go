@@ -99,7 +99,7 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 	if err := cmp.Or(onlyOn(c, taskQueue, "through"), b.checkRun(args)); err != nil {
 		return err
 	}
-	o := deadletter.ReplayOptions{Asserted: b.asserted, IfNotFound: b.ifNotFound, SameDownstream: b.same, NewKey: b.newKey, ForgetSignals: b.forget, ReplayDelay: b.settle}
+	o := deadletter.ReplayOptions{Asserted: b.asserted, IfNotFound: b.ifNotFound, SameDownstream: b.same, NewKey: b.newKey, ForgetSignals: b.forget, OutOfOrder: b.outOfOrder, ReplayDelay: b.settle}
 	if (len(args)+len(b.sequences) > 0 && o.Asserted || o.IfNotFound) && o.ReplayDelay < defaultReplaySettle {
 		fmt.Fprintf(b.app.Stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.ReplayDelay, defaultReplaySettle)
 	}

@@ -8,7 +8,7 @@ import (
 
 // flagOfField has the flag for each field that a wire.Fix can name.
 var flagOfField = map[string]string{
-	wire.FieldAssert: "--assert-not-applied", wire.FieldNewKey: "--new-key", wire.FieldForgetSignals: "--forget-signals",
+	wire.FieldAssert: "--assert-not-applied", wire.FieldNewKey: "--new-key", wire.FieldForgetSignals: "--forget-signals", wire.FieldOutOfOrder: "--out-of-order",
 	wire.FieldStep: "--step STEP", wire.FieldAll: "--all", wire.FieldValue: "--value VALUE", wire.FieldForce: "--force",
 }
 
@@ -30,6 +30,8 @@ func fixAdvice(f wire.Fix) string {
 		return "only if the downstream shows no effect, " + advice
 	case f.Set == wire.FieldForgetSignals:
 		return "only if it may start over without its stored signals, " + advice
+	case f.Set == wire.FieldOutOfOrder:
+		return "only if the downstream has no newer change that it would overwrite, " + advice
 	default:
 		return "to do that, " + advice
 	}

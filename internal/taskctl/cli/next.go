@@ -77,13 +77,13 @@ func (t namedTask) command(s advice.Step) string {
 	case advice.Resume:
 		return commandLine("resume", []string{t.Type})
 	case advice.Replay:
-		return line("dead-letters replay", when(s.SameDownstream, "--same-downstream"), when(s.NewKey, "--new-key"), when(s.ForgetSignals, "--forget-signals"), reasonFlag)
+		return line("dead-letters replay", when(s.SameDownstream, "--same-downstream"), when(s.NewKey, "--new-key"), when(s.ForgetSignals, "--forget-signals"), when(s.OutOfOrder, "--out-of-order"), reasonFlag)
 	case advice.Assert: // the ID of a dead letter names its run
-		return line("dead-letters replay", "--assert-not-applied", when(s.NewKey, "--new-key"), when(s.Letters == nil, "--run "+strconv.Itoa(s.Run)), reasonFlag)
+		return line("dead-letters replay", "--assert-not-applied", when(s.NewKey, "--new-key"), when(s.Letters == nil, "--run "+strconv.Itoa(s.Run)), when(s.OutOfOrder, "--out-of-order"), reasonFlag)
 	case advice.LookUp:
-		return line("dead-letters replay", "--if-not-found", reasonFlag)
+		return line("dead-letters replay", "--if-not-found", when(s.OutOfOrder, "--out-of-order"), reasonFlag)
 	case advice.Repair:
-		return line("dead-letters replay", "--payload '@FILE'", when(s.ForgetSignals, "--forget-signals"), reasonFlag)
+		return line("dead-letters replay", "--payload '@FILE'", when(s.ForgetSignals, "--forget-signals"), when(s.OutOfOrder, "--out-of-order"), reasonFlag)
 	case advice.Resolve:
 		ref := cmp.Or(shellWord(printableOr(s.ResultRef, "")), "<REF>")
 		return line("resolve", when(s.Step != "", "--step "+shellWord(s.Step)), when(s.All, "--all"), "--result-ref "+ref, when(s.NeedsValue, "--value VALUE"), reasonFlag)

@@ -33,6 +33,7 @@ type replayBatch struct {
 	same        bool // --same-downstream
 	newKey      bool
 	forget      bool // --forget-signals
+	outOfOrder  bool
 	settle      time.Duration
 	payloadFlag string // the value of --payload as it was typed
 	payload     jsontext.Value
@@ -51,7 +52,7 @@ func (b *replayBatch) replayTasks(c *cobra.Command, ids []string) (err error) {
 		}
 	}
 	individual := slices.ContainsFunc([]string{"through", "run", "assert-not-applied", "new-key", "payload"}, c.Flags().Changed)
-	switch err := onlyOn(c, existingQueues, "limit", "replay-settle"); {
+	switch err := onlyOn(c, existingQueues, "limit", "replay-settle", "out-of-order"); {
 	case err != nil:
 		return err
 	case b.filtered() && (len(ids) > 0 || individual):

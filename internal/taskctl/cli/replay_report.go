@@ -174,6 +174,7 @@ func (b *replayBatch) commandLine(words, ids []string) string {
 		when(b.newKey, "--new-key"),
 		when(b.payload != nil, "--payload "+shellWord(b.payloadFlag)),
 		when(b.forget, "--forget-signals"),
+		when(b.outOfOrder, "--out-of-order"),
 		when(b.dryRun, "--dry-run"),
 	)
 	return commandLine("dead-letters replay", ids, append(words, b.flags(), "--reason", shellQuote(b.reason))...)

@@ -48,6 +48,7 @@ type Args struct {
 	SameDownstream bool // the replay repeats the call at the handler's new host or path
 
 	ForgetSignals bool // the task starts over without the signals that it has received, which the operator must accept
+	OutOfOrder    bool // the task may run after later ones with its ordered key, which the operator must accept
 
 	Fact string // a detail of the condition, for people
 }

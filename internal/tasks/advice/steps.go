@@ -48,6 +48,7 @@ func (s Situation) Advise() []Step {
 	p.offer(o.Cancel, Cancel, p.cancel)
 	p.offer(o.Discard, Discard, p.onLetter(true))
 	p.forgetSignals()
+	p.outOfOrder()
 	return p.steps
 }
 

@@ -226,11 +226,14 @@ func (m Message) refuseAny(final bool) error {
 
 // CheckReplay returns the Decision's refusal of a replay with these options, or nil. It also refuses an assertion or a
 // lookup that comes too early, because a call that is still in flight can take effect after either. And it
-// refuses to forget signals unless the options accept that.
+// refuses to forget signals, or to run out of order, unless the options accept that.
 func (m Message) CheckReplay(o ReplayOptions) error {
 	err := m.refusal(o)
 	if err == nil && m.forgetsSignals(o) && !o.ForgetSignals {
 		return ErrForgetsSignals
+	}
+	if err == nil && m.LostPlace() && !o.OutOfOrder && (!m.RecreatesLetter() || m.Repairs(o)) {
+		return ErrOutOfOrder
 	}
 	if err != nil || !m.failed() {
 		return err

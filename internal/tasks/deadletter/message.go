@@ -30,6 +30,8 @@ type Message struct {
 	Unclaimed               Unclaimed
 	Resend                  Resend
 
+	Ordered bool // a current worker has an ordered handler for it, or may have
+
 	HasRepairedPayload bool // an operator replaced the claim's payload, and this message has the new one
 	HasReplacedPayload bool // an operator replaced the claim's payload, and this message has an old one
 

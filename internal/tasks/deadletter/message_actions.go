@@ -32,6 +32,7 @@ type ReplayOptions struct {
 	SameDownstream bool
 
 	ForgetSignals bool // the operator accepts that the task starts over without the signals that it has received
+	OutOfOrder    bool // the operator accepts that an ordered task runs after later ones with its key
 }
 
 // Replay returns the message to send for a replay, and changes nothing. The message requests a specific run
@@ -41,7 +42,9 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 		return delivery.Dead{}, err
 	}
 	if !o.IfNotFound && m.Repairs(o) {
-		return m.repair(o)
+		out, err := m.repair(o)
+		allowOutOfOrder(out, o)
+		return out, err
 	}
 	out := m.Resubmission(o.Reason)
 	switch {
@@ -72,6 +75,7 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 		out.UnverifiedID = false
 	}
 	setAuthor(out, o)
+	allowOutOfOrder(out, o)
 	return out, nil
 }
 
@@ -81,6 +85,7 @@ func (m Message) JoinRun(run int, o ReplayOptions) delivery.Dead {
 	out := m.Resubmission(o.Reason)
 	setRun(out, run, o)
 	setAuthor(out, o)
+	allowOutOfOrder(out, o)
 	out.OriginalEnqueuedAt = m.since
 	return out
 }
@@ -93,6 +98,9 @@ func (m Message) Resubmission(reason string) delivery.Dead {
 	maps.Copy(out.Properties, m.Properties)
 	for _, name := range delivery.RepairProperties {
 		delete(out.Properties, name)
+	}
+	if out.Text(delivery.PropertyOutOfOrder) != "" { // it was for an earlier replay
+		out.Properties[delivery.PropertyOutOfOrder] = ""
 	}
 	out.Properties[delivery.PropertyReplayReason] = message.Line(reason)
 	if m.Claim != nil {
@@ -176,6 +184,8 @@ func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 	switch {
 	case err != nil, m.Verdict == AlreadyDone:
 		return next, err
+	case next.Status != claim.StatusCompleted && m.LostPlace():
+		return next, errResolveOutOfOrder
 	case next.Status == claim.StatusFailed && next.AwaitsRun() == nil:
 		return next, wire.Fix{Set: wire.FieldStep}.For(fmt.Errorf("step %q is already resolved with this result, and a later run has failed: to resolve a later step, name it", next.Repeats(r).Step))
 	// A workflow that calls Continue reuses its step names in each round. Reject a dead letter of another run, because

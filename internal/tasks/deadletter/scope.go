@@ -39,6 +39,8 @@ func (m Message) ReplayIn(s Scope, o ReplayOptions, started int) (delivery.Dead,
 		err = ExcludedError(err.Error())
 	case m.unwanted(s, o) != nil:
 		err = m.unwanted(s, o)
+	case errors.Is(err, ErrOutOfOrder):
+		err = errSkipsOutOfOrder
 	case s.OnlyInherited(o):
 	case (err == nil || errors.Is(err, ErrForgetsSignals)) && s.Filter.Key == "" && m.forgetsSignals(o):
 		err = ExcludedError("their tasks have received signals, which they would forget if they started over, so they are replayed only one by one")

@@ -143,6 +143,7 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 			m.HasRepairedPayload = hasPayloadOf(dead, &stored.Claim)
 			m.HasReplacedPayload = !m.HasRepairedPayload && decoder.HasPayload(dead, stored.Claim.Replaced)
 		}
+		m.Ordered = in.Registered.orders(ctx, dead, stored)
 		m.Judge(stored, now)
 	}
 	return m, err

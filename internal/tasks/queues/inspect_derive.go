@@ -129,6 +129,28 @@ func (r Registered) projects(ctx context.Context, dead delivery.Dead, taskType s
 	})
 }
 
+// orders reports whether a current worker would pass a message to an ordered handler. stored is its claim, or nil. If the
+// message cannot be read, a repair may give it any handler.
+func (r Registered) orders(ctx context.Context, dead delivery.Dead, stored *claim.Stored) bool {
+	return slices.ContainsFunc(r.workers, func(w registeredWorker) bool {
+		if !w.current || len(w.Ordered) == 0 {
+			return false
+		}
+		t, err := w.consumer.Decode(ctx, asReceived(dead))
+		if err == nil {
+			return slices.Contains(w.Ordered, t.Type)
+		}
+		names := []string{w.Type}
+		if stored != nil && stored.Claim.TaskType != "" {
+			names = []string{stored.Claim.TaskType}
+		} else if w.Type == "" {
+			messageType, _ := w.consumer.TypeOf(ctx, asReceived(dead)) // an unreadable message has no type
+			names = decoder.HandlerNames(w.Format, messageType)
+		}
+		return slices.ContainsFunc(names, func(name string) bool { return name == "" || slices.Contains(w.Ordered, name) })
+	})
+}
+
 // unclaimed describes a dead letter from which the worker's settings derive the given task type and origin.
 func (w registeredWorker) unclaimed(dead delivery.Dead, taskType string, origin *claim.Origin) (u deadletter.Unclaimed) {
 	if u.Handled = slices.Contains(w.Types, taskType); !u.Handled || origin.Type == "" && w.TypeFrom != "" && w.TypeFrom != decoder.NoType || lacksScope(w.Setup, origin.Key) {

@@ -151,7 +151,7 @@ func (c change) onLetter(act func(tasks.Action) (deadletter.Progress, error)) (t
 
 func replay(ctx context.Context, c change) (err error) {
 	o := deadletter.ReplayOptions{Asserted: c.checked("assertNothingApplied"), NewKey: c.checked("newKey"), ForgetSignals: c.checked("forgetSignals")}
-	o.SameDownstream = c.checked("sameDownstream")
+	o.SameDownstream, o.OutOfOrder = c.checked("sameDownstream"), c.checked("outOfOrder")
 	if c.queue != nil {
 		o.ReplayDelay = c.queue.ReplayDelay
 	}
