@@ -1,6 +1,7 @@
-package library_test
+package order
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -307,7 +308,9 @@ func TestOrdered_RefusesAPartitionedQueue(t *testing.T) {
 			m.Must(sender.SendMessage(m.Context(), m.message(listing{"s0", n}), nil))
 		}
 		w, _ := m.newWorker()
-		if err := w.Run(m.Context()); !prose.Names(fmt.Sprint(err), "split partitioned WithOrdered") {
+		ctx, cancel := context.WithTimeout(m.Context(), time.Minute)
+		defer cancel()
+		if err := w.Run(ctx); !prose.Names(fmt.Sprint(err), "split | partitioned | WithOrdered") {
 			m.t.Errorf("got %v", err)
 		}
 		m.want(time.Second, 0)

@@ -1,4 +1,4 @@
-package library_test
+package order
 
 import (
 	"context"
@@ -22,6 +22,8 @@ import (
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
+
+var idempotent = oneeffect.Idempotent(24 * time.Hour)
 
 // listing is the nth change of a seller.
 type listing struct {

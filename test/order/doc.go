@@ -1,0 +1,2 @@
+// Package order tests ordered keys with several workers, through the library. It has only tests.
+package order
