@@ -170,6 +170,10 @@ var brokerProbes = []probe[*trial]{
 		"a message, dead-lettered with a reason, a description and a property", "all in the dead-letter queue", deadLetterReason,
 	},
 	{
+		"peek-current", "a peek shows every message that a receiver has locked, on which the order of tasks rests",
+		"eight messages at once, with a peek after each receive", "each peek shows all that were received, and skips none", peekIsCurrent,
+	},
+	{
 		"peek", "a receiver checks its connection by peeking beyond the last message",
 		"peeks from the largest sequence numbers, in a queue with one message", "no message before those numbers, and no error", peekBeyondEnd,
 	},

@@ -254,6 +254,7 @@ func TestRun_DetectsEachDisabledRule(t *testing.T) {
 		"servicebus.lock-expiry-counted": "lock-expiry-counted",
 		"servicebus.duplicate-detection": "duplicate-window",
 		"servicebus.release-uncounted":   "release-uncounted",
+		"servicebus.peek-current":        "peek-current",
 		"servicebus.schedule":            "scheduled-copy",
 		"servicebus.count-from-zero":     "delivery-count",
 	} {
