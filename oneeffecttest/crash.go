@@ -116,11 +116,12 @@ func (s Scenario) check() error {
 // then repeats the scenario, as one subtest each, with a crash, a lost response, a duplicate
 // message and a stalled worker at every operation. Downstream calls also time out, break off,
 // get error statuses and are retried at the end of their key window. Several messages are also
-// reordered, except within a session, and keys and lookups are compared with those of a second task.
+// reordered, except within a session or a key of [oneeffect.WithOrdered], and keys and lookups are compared with those of a second task.
 //
 // A run fails if:
 //
 //   - an effect is lost, or is repeated by a step that is not [oneeffect.AtLeastOnce];
+//   - an ordered task starts before an earlier one with its key;
 //   - the task's status misstates its effect;
 //   - an idempotent or at-least-once task does not complete;
 //   - one key is sent with different requests;

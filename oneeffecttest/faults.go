@@ -90,12 +90,12 @@ func faults(clean *observation) (all []fault) {
 	}
 	if messages := slices.DeleteFunc(slices.Clone(clean.scenario.Messages), isHeld); !clean.scenario.hasOneOrder() {
 		for i := 1; i < len(messages); i++ {
-			if clean.scenario.inOrder(messages[i-1], messages[i]) {
+			if clean.scenario.inOrder(messages[i-1], messages[i]) || clean.ordersMessages(i-1, i) {
 				continue
 			}
 			all = append(all, fault{name: fmt.Sprintf("reorder/swap_%d_%d", i, i+1), reorder: func(m []Message) { m[i-1], m[i] = m[i], m[i-1] }})
 		}
-		if len(messages) > 2 {
+		if len(messages) > 2 && !clean.ordersAnyOf(len(messages)) {
 			all = append(all, fault{name: "reorder/reverse", reorder: clean.scenario.reverse})
 		}
 	}

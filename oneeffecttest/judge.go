@@ -19,7 +19,7 @@ import (
 func (o *observation) judge(clean *observation) *finding {
 	switch {
 	case clean == nil:
-		return cmp.Or(o.broken, o.keyOfTwoTasks(), o.keyOfTwoCalls(), o.keyFromHost(), o.severalEffects(), o.intervention(), o.misreport(), o.judgeClean())
+		return cmp.Or(o.broken, o.keyOfTwoTasks(), o.keyOfTwoCalls(), o.keyFromHost(), o.severalEffects(), o.intervention(), o.misreport(), o.overtaking(), o.judgeClean())
 	case o.fault.judge != nil:
 		return cmp.Or(o.broken, o.fault.judge(o, clean))
 	case o.lostTry(clean):
@@ -34,7 +34,7 @@ func (o *observation) judge(clean *observation) *finding {
 	if end != nil && o.fault.reorder != nil { // only the order differs from the run without faults
 		end.cause = whyOrder
 	}
-	return cmp.Or(o.broken, o.changedRequest(), o.intervention(), o.misreport(), end)
+	return cmp.Or(o.broken, o.changedRequest(), o.intervention(), o.misreport(), o.overtaking(), end)
 }
 
 // diverted reports whether an injected 409 rejected a workflow step or a child that was not rejected in clean, the run

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 )
 
 // replayAsAdvised replays the tasks that have failed because of the injected fault and are reported as safe to replay,
@@ -27,7 +28,7 @@ func (s *System) replayAsAdvised(o, clean *observation) (after *observation) {
 		if c.Replay(s.hub.Now()) != claim.ReplaySafe || c.InDoubt() || sameEnd(c, findClaim(clean.claims, c.ID)) {
 			continue
 		}
-		if c.HasStaleRead() || failedBehindFailure(c, o.claims) { // a worker would refuse the run, or it might wait in vain
+		if c.HasStaleRead() || o.orderedKey(c) != "" && exclusive.LostPlace(&c) || failedBehindFailure(c, o.claims) { // a worker would refuse the run, or it might wait in vain
 			continue
 		}
 		if !s.replay(c, o.scenario) {

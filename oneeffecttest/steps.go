@@ -36,6 +36,7 @@ type invocation struct {
 	inGo     bool // the handler is written in Go, not YAML
 	workflow bool
 	serial   bool // the handler's concurrency limit is 1
+	ordered  bool // the handler has an ordered key
 
 	// intercept is set when the step runs without a worker. If it returns a reply, that replaces the downstream's.
 	intercept func(Call) *reply
@@ -85,7 +86,7 @@ type invocationKey struct{}
 func (s *invocations) instrument(h *handler.Handler, worker string, inGo bool) {
 	h.Steps = slices.Clone(h.Steps)
 	for i, step := range h.Steps {
-		h.Steps[i] = s.watch(invocation{worker: worker, step: step, inGo: inGo, serial: h.Limits.Concurrency == 1})
+		h.Steps[i] = s.watch(invocation{worker: worker, step: step, inGo: inGo, ordered: h.Ordered, serial: h.Limits.Concurrency == 1})
 	}
 	if f := h.Workflow; f != nil {
 		h.Workflow = func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
