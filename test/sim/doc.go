@@ -27,7 +27,7 @@
 // rely on the journal: a workflow function puts the outcomes that it has seen so far into each downstream
 // request, and into the payload of Continue.
 //
-// A few features have their own queue, workers, downstream and operator: "children", "accounts" for exclusive keys,
+// A few features have their own queue, workers, downstream and operator: "children", "accounts" for exclusive keys, "listings" for ordered ones,
 // "cron-schedule", "renamed-schedule", "try-steps" for TryStep, and "started-tasks" for Worker.Start.
 //
 // TestLostClaims_RepeatNoEffect plays restores and deleted claims in histories of its own.
