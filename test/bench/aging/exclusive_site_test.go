@@ -41,6 +41,7 @@ type accountSite struct {
 
 	deliveries map[string]int // by task
 	units      float64        // for claims and keys, without the workers' background work
+	requests   int            // likewise
 
 	mu       sync.Mutex
 	calls    map[string]int // by task
@@ -119,8 +120,10 @@ func (s *accountSite) count(e control.Event) {
 		s.deliveries[e.CorrelationID]++
 	case e.Disposition == "released": // by the SDK, between two receive calls: no worker has seen the message
 		s.deliveries[e.CorrelationID]--
-	case e.Key != "" && !strings.HasPrefix(e.Key, "~"), strings.HasPrefix(e.Key, "~exclusive:"):
-		s.units += e.Charge
+	case e.Key != "" && !strings.HasPrefix(e.Key, "~"), strings.HasPrefix(e.Key, "~exclusive:"), strings.HasPrefix(e.Key, "~line:"):
+		if s.units += e.Charge; e.Service == "cosmos" && e.Kind == "request" {
+			s.requests++
+		}
 	}
 }
 
