@@ -103,7 +103,7 @@ func (all tree) of(p promise) []carrier {
 		return all.carriers["internal/ui/api "+p.number]
 	}
 	if p.pkg == "internal/core/exclusive" || p.pkg == "internal/core/schedule" { // only a whole worker shows some of their invariants
-		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/library "+p.number], all.carriers["test/model "+p.number])
+		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/library "+p.number], all.carriers["test/model "+p.number], all.carriers["test/order "+p.number])
 	}
 	if p.pkg == "internal/core/claim" { // the invariants of -keep and of a restore need a whole worker
 		return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers["test/retention "+p.number], all.carriers["test/identity "+p.number])

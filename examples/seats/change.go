@@ -21,7 +21,7 @@ type (
 )
 
 // changeSeats reads the count and overwrites it. Without the exclusive key, two changes could read the same count, and
-// one would be lost. Changes run in no order, so each states a difference and not a total.
+// one would be lost. Without the order, a removal could overtake the addition before it, and find too few seats.
 func (b billing) changeSeats(wf *oneeffect.Workflow[change]) (outcome, error) {
 	address := b.seatsURL(wf.Payload.Account)
 	before, err := oneeffect.RunStep(wf, "read", oneeffect.ReadOnly(), func(ctx context.Context, t oneeffect.Task[change]) (seats, error) {

@@ -9,15 +9,16 @@ func consumeSeats(cfg oneeffect.Config) oneeffect.Config {
 	return cfg
 }
 
-// register gives changes and invoices the same exclusive key, so that no account is invoiced during a change.
+// register gives changes and invoices the same exclusive key, so that no account is invoiced during a change. An account's
+// changes run in the order in which they were started.
 func (b billing) register(w *oneeffect.Worker) {
 	oneeffect.HandleWorkflow(w, "seats.change", b.changeSeats,
-		oneeffect.WithExclusive(func(c change) string { return exclusiveKey(c.Account) }),
+		oneeffect.WithOrdered(func(c change) string { return exclusiveKey(c.Account) }),
 		oneeffect.WithLabels(func(c change) map[string]string { return labels(c.Account) }))
 	oneeffect.HandleWorkflow(w, "billing.month", b.billAll,
 		oneeffect.WithSchedule("0 2 1 * *", "Europe/Berlin", oneeffect.MissedAll))
 	oneeffect.Handle(w, "billing.invoice", idempotent, b.createInvoice,
-		oneeffect.WithExclusive(func(i invoice) string { return exclusiveKey(i.Account) }),
+		oneeffect.WithOrdered(func(i invoice) string { return exclusiveKey(i.Account) }),
 		oneeffect.WithLabels(func(i invoice) map[string]string { return labels(i.Account) }))
 }
 
