@@ -41,7 +41,7 @@ resource newQueues 'Microsoft.ServiceBus/namespaces/queues@2021-11-01' = [for d 
 
 resource newTopics 'Microsoft.ServiceBus/namespaces/topics@2021-11-01' = [for d in filter(created, c => c.kind == 'topics'): {
   name: '${namespaceName}/${d.name}'
-  properties: { maxSizeInMegabytes: 5120 }
+  properties: { maxSizeInMegabytes: 5120, supportOrdering: true }
 }]
 
 resource queues 'Microsoft.ServiceBus/namespaces/queues@2021-11-01' existing = [for d in onQueues: {

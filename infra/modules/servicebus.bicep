@@ -191,6 +191,7 @@ resource notificationTopic 'Microsoft.ServiceBus/namespaces/topics@2026-01-01' =
     defaultMessageTimeToLive: 'P14D'
     requiresDuplicateDetection: false
     maxSizeInMegabytes: 5120
+    supportOrdering: true
   }
 }
 

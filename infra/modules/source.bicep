@@ -22,7 +22,7 @@ resource queues 'Microsoft.ServiceBus/namespaces/queues@2021-11-01' = [for name 
 
 resource topics 'Microsoft.ServiceBus/namespaces/topics@2021-11-01' = [for name in topicNames: {
   name: '${namespaceName}/${name}'
-  properties: capacity
+  properties: union(capacity, { supportOrdering: true })
 }]
 
 resource subscriptions 'Microsoft.ServiceBus/namespaces/topics/subscriptions@2021-11-01' = [for path in subscriptionPaths: {

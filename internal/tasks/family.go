@@ -85,6 +85,9 @@ type Holder struct {
 
 	Labels map[string]string `json:"labels,omitempty"`
 
+	// InLine is set if the task has not taken the key yet, but is the first in its line.
+	InLine bool `json:"inLine,omitzero"`
+
 	// FreeAt is set if the holder is cancelled. The key then becomes free at that time, without an operator.
 	FreeAt time.Time `json:"-"`
 }

@@ -102,8 +102,9 @@ func (t Task) StoredWait() *wire.Cause {
 	switch {
 	case w == nil:
 		return nil
-	case w.Reason == WaitExclusive && t.Family.Holder != nil: // the holder that the claim names may have passed its key on
-		return &wire.Cause{Reason: w.Reason, Description: journal.ExclusionWait{Holder: t.Family.Holder.Claim}.Describe(), Until: until}
+	case (w.Reason == WaitExclusive || w.Reason == WaitQueued) && t.Family.Holder != nil: // the holder that the claim names may have passed its key on
+		h := t.Family.Holder
+		return &wire.Cause{Reason: w.Reason, Description: journal.ExclusionWait{Holder: h.Claim, InLine: h.InLine || c.Exclusion.Wait.InLine}.Describe(), Until: until}
 	}
 	return &wire.Cause{Reason: w.Reason, Description: w.Description, Until: until}
 }

@@ -181,6 +181,26 @@ var exclusiveMutants = []mutant{
 		keysModelTest,
 	},
 	{
+		"O2", "a worker enters only the messages that it has received", "core/exclusive/source.go",
+		`s.note(p.page[0])`, `s.ahead[next] = nil`,
+		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
+	},
+	{
+		"O4", "a postponed original leaves without a place", "core/exclusive/order_turn.go",
+		`c, err := queue()`, `c, err := claim.Claim{}, error(nil)`,
+		"../test/order.TestOrdered_KeepsTheOrderOfPostponedTasks",
+	},
+	{
+		"O6", "an entry without a claim is gone", "core/exclusive/order.go",
+		`present || err != nil`, `present && err != nil`,
+		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
+	},
+	{
+		"O11", "a resubmitted dead letter overtakes", "core/exclusive/order_turn.go",
+		`return c, LostPlace(c), nil`, `return c, false, nil`,
+		"../test/order.TestOrdered_RejectsAResubmitThatCouldOverwrite",
+	},
+	{
 		"X8", "a child takes a key below an ancestor's", "core/exclusive/turn.go",
 		`if above != nil {`, `if false {`,
 		"../test/library.TestExclusive_RejectsAChildBelowAKey",

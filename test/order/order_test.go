@@ -27,7 +27,7 @@ func (m *market) item(seller string) exclusive.Item {
 	return item
 }
 
-// Workers that compete for a key's messages run them in order, whatever a peek returns at a time (exclusive/O2, O3, O5, O8).
+// Workers that compete for a key's messages run them in order, whatever a peek returns at a time (exclusive/O1, O2, O3, O5, O8).
 func TestOrdered_KeepsTheOrderOfBursts(t *testing.T) {
 	for _, off := range []string{"", "peek-full", "peek-current"} {
 		t.Run(off, func(t *testing.T) {

@@ -3,7 +3,10 @@ package cosmos
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/exclusive"
@@ -52,7 +55,7 @@ func (s ExclusiveKeys) Read(ctx context.Context, key string, primary bool) (_ ex
 // Write implements [exclusive.Store].
 func (s ExclusiveKeys) Write(ctx context.Context, key string, item exclusive.Item) (claim.ETag, error) {
 	o := &operation{name: "take exclusive key", id: exclusiveID(key), write: true, create: item.ETag == ""}
-	document, err := encode(exclusiveDocument{ID: o.id, Holder: item.Holder, Since: item.Since, TTL: -1, Line: item.Line, Through: item.Through, Pace: item.Pace.Milliseconds()})
+	document, err := encode(exclusiveDocument{ID: o.id, Holder: item.Holder, Since: item.Since.UTC(), TTL: -1, Line: item.Line, Through: item.Through, Pace: item.Pace.Milliseconds()})
 	if err != nil {
 		return "", err
 	}
@@ -69,8 +72,26 @@ func (s ExclusiveKeys) Delete(ctx context.Context, key string, unchanged claim.E
 	return s.d.onItems(ctx, o, containerClaims, deleting(o.id, o.id, condition))
 }
 
-// KeyHolder returns the id of the claim that took an exclusive key last, or "". The result may be outdated.
-func (f Finder) KeyHolder(ctx context.Context, key string) (string, error) {
-	item, err := f.d.ExclusiveKeys().Read(ctx, key, false)
-	return item.Holder, err
+// KeyItem returns the item of an exclusive key, or the zero value. The result may be outdated.
+func (f Finder) KeyItem(ctx context.Context, key string) (exclusive.Item, error) {
+	return f.d.ExclusiveKeys().Read(ctx, key, false)
+}
+
+// KeyItems returns up to limit items of keys that were last taken before a time, by key. If withLine is set, they have a line.
+// The search loads the items of all keys that are in use, and no claim.
+func (f Finder) KeyItems(ctx context.Context, before time.Time, withLine bool, limit int) (map[string]exclusive.Item, error) {
+	query := "SELECT * FROM c WHERE STARTSWITH(c.id, @prefix) AND c.since < @before"
+	if withLine {
+		query += " AND IS_DEFINED(c.line)"
+	}
+	options := &azcosmos.QueryOptions{PageSizeHint: pageSize, QueryParameters: []azcosmos.QueryParameter{
+		{Name: "@prefix", Value: exclusiveID("")}, {Name: "@before", Value: before.UTC().Format(time.RFC3339)},
+	}}
+	var documents []exclusiveDocument
+	err := f.d.onItems(ctx, &operation{name: "search for exclusive keys"}, containerClaims, querying(query, options, limit, &documents))
+	items := map[string]exclusive.Item{}
+	for _, d := range documents {
+		items[strings.TrimPrefix(d.ID, exclusiveID(""))] = d.item()
+	}
+	return items, err
 }

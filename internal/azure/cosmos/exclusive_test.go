@@ -1,6 +1,7 @@
 package cosmos_test
 
 import (
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,7 +47,7 @@ func TestExclusiveKeys_PrimaryReadIgnoresLag(t *testing.T) {
 		want := func(primary bool, want exclusive.Item) {
 			t.Helper()
 			got, err := w.open(nil).ExclusiveKeys().Read(t.Context(), "k", primary)
-			if w.Must(err); got != want {
+			if w.Must(err); !reflect.DeepEqual(got, want) {
 				t.Errorf("primary %t: got %+v, want %+v", primary, got, want)
 			}
 		}

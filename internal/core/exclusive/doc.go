@@ -15,7 +15,7 @@
 //	X1  Of two tasks with one key, at most one may act. A task acts only in an attempt that has written
 //	    the key's item, conditionally, after it acquired the claim.
 //	X2  A task replaces another in the item only if that one's claim, read from the primary replica after
-//	    the item, frees the key.
+//	    the item, frees the key. For an ordered task, any replica may show that it has completed.
 //	X3  An unfinished task keeps its key, with or without a lease. So does a failed one whose effect is
 //	    partial or unknown. A cancelled one keeps it for the replay delay, if a call, an operation or a child
 //	    may still act. Any other claim frees the key, as does one that is missing or has another key.

@@ -49,6 +49,8 @@ type Sweeper struct {
 	Process      string        // see claim.Manager
 	Timeout      time.Duration // limits one request
 	Log          *slog.Logger
+	// TidyKeys, if set, removes the items of exclusive keys that no task uses. It calls pace before each.
+	TidyKeys func(context.Context, claim.Pace) error
 
 	pace pace
 }
@@ -73,6 +75,9 @@ func (s *Sweeper) Run(ctx context.Context) {
 	if s.Consumer != "" && s.Forget > 0 {
 		jobs = append(jobs, job{fmt.Sprint("forget ", s.Forget, " ", s.Consumer), claim.SearchUnforgetting, 7 * day, false})
 	}
+	if s.TidyKeys != nil {
+		jobs = append(jobs, job{name: keysJob + s.Consumer, every: day})
+	}
 	var running sync.WaitGroup
 	for _, j := range jobs {
 		running.Go(func() { s.repeat(ctx, j) })
@@ -89,7 +94,9 @@ func (s *Sweeper) repeat(ctx context.Context, j job) {
 			}
 			return done && (j.atStart || age >= j.every-time.Minute) || !done && age >= lapse
 		})
-		if mine {
+		if mine && j.name == keysJob+s.Consumer {
+			err = s.tidy(ctx, j)
+		} else if mine {
 			err = s.sweep(ctx, j)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -99,6 +106,17 @@ func (s *Sweeper) repeat(ctx context.Context, j job) {
 		delay, failures = failureBackoff.Delay(failures), failures+1
 		s.Log.LogAttrs(ctx, slog.LevelWarn, "-keep not applied to every claim; the worker tries again", slog.Any("err", err))
 	}
+}
+
+const keysJob = "keys "
+
+func (s *Sweeper) tidy(ctx context.Context, j job) error {
+	stop := s.beat(ctx, j)
+	err := s.TidyKeys(ctx, s.pace.wait)
+	if stop(); err == nil {
+		_, err = s.Store.RecordSweep(ctx, j.name, true, always)
+	}
+	return err
 }
 
 func always(time.Duration, bool) bool { return true }

@@ -208,7 +208,11 @@ func (t namedTask) facts() fields {
 		rows.add("parent", strings.TrimSpace(p.Key+" "+p.Status)+": "+commandLine("get", []string{p.Claim}, t.sourceFlags))
 	}
 	if h := t.Family.Holder; h != nil {
-		rows.add("holder", h.String()+": "+t.command(advice.ShowHolder(*h, advice.Optional)))
+		name := "holder"
+		if h.InLine {
+			name = "behind"
+		}
+		rows.add(name, h.String()+": "+t.command(advice.ShowHolder(*h, advice.Optional)))
 	}
 	return rows
 }

@@ -85,6 +85,7 @@ func (d *deployment) addEntitiesOf(ctx context.Context, manager *servicebus.Mana
 	if err := d.addExisting(w.Entity(), source, err); err != nil {
 		return err
 	}
+	d.addOrder(w, w.Entity(), source)
 	retryQueues := w.distinct(func(s registry.Setup) string { return s.RetryQueue })
 	if w.Topic != "" && len(w.setups) > 0 && len(retryQueues) == 0 {
 		d.warn(w.Entity(), "the worker has no retry queue; as a result, retries hold their messages, and dead letters cannot be replayed", "set -retry-queue")
@@ -94,7 +95,7 @@ func (d *deployment) addEntitiesOf(ctx context.Context, manager *servicebus.Mana
 		if err := d.addExisting(name, queue, err); err != nil {
 			return err
 		}
-		if queue.RequiresSession {
+		if d.addOrder(w, name, queue); queue.RequiresSession {
 			d.findings = append(d.findings, finding{name, stateBroken, "RequiresSession is on; as a result, it rejects messages without a session", "set -retry-queue to a queue without sessions"})
 		}
 	}

@@ -125,7 +125,7 @@ func (b *Board) sharedReading(source *queues.Source, f figure) *reading {
 		switch {
 		case f == figureLost && len(c.lost.Claims) > 0: // so that a resend or cancel shows soon
 			ttl = searches[figureCauses].ttl
-		case f == figureActive, f == figureStates, f == figureStandstill, f == figureLost:
+		case f == figureActive, f == figureStates, f == figureStandstill, f == figureLost, f == figureStuckLines:
 			ttl = min(ttl, maxJudgedTTL)
 		}
 		r.result = datedCount{count: c, at: start, expires: time.Now().Add(ttl)}

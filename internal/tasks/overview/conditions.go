@@ -42,6 +42,7 @@ const (
 var Conditions = []Condition{
 	{idDeadLetters, "dead letters", []string{"dead letters", "new dead letters", "queue size"}, figureDeadLetters, deadLetters},
 	{idBlockedKeys, "blocked keys", nil, figureBlockedKeys, blockedKeys},
+	{"stuck-lines", "stuck lines", nil, figureStuckLines, stuckLines},
 	{idSchedules, "late schedules", []string{"schedule misses times"}, figureSchedules, lateSchedules},
 	{idOverdue, "overdue tasks", []string{"overdue claims"}, figureOverdue, overdue},
 	{"lost-messages", "tasks without a message", []string{"overdue claims"}, figureLost, lostMessages},

@@ -50,6 +50,26 @@ func holderIssue(level Level, subject, effect string, h tasks.Holder, task strin
 	return Issue{Level: level, Subject: subject, Description: effect + ", because " + cause + " and keeps it", Remedy: "check the downstream, then finish or cancel that holder", Task: task}
 }
 
+// stuckLines lists each line that needs a person. Of the others, it names only the oldest.
+func stuckLines(source *queues.Source, c count) (all []Issue) {
+	noticed := false
+	for _, l := range c.lines {
+		text := fmt.Sprintf("a line of %d has not moved since %s; at its head, %s", l.Waiting, l.Since.Format(time.RFC3339), l.Head)
+		issue := Issue{Level: Needed, Subject: "ordered keys of " + source.Name(), Description: text, Remedy: "finish or cancel that task", Task: l.Head.Claim}
+		switch {
+		case l.PausedType != "":
+			issue.Description, issue.Remedy = text+", and its type "+l.PausedType+" is paused", "resume that type"
+		case !l.Intended && source.Fleet.Now.Sub(l.Since) > patience:
+		case noticed:
+			continue
+		default:
+			issue.Level, issue.Remedy, noticed = Notice, "", true
+		}
+		all = append(all, issue)
+	}
+	return all
+}
+
 func overdue(_ *queues.Source, c count) (all []Issue) {
 	for _, t := range c.overdue {
 		all = append(all, taskIssue(t.Relative, "was due at "+t.Due.Format(time.RFC3339)+", and its message seems to be lost", "send it again"))

@@ -39,6 +39,7 @@ const (
 	figureOverdue
 	figureLost
 	figureBlockedKeys
+	figureStuckLines
 	figureSchedules
 	figureActive
 	figureWaiting
@@ -63,6 +64,7 @@ var searches = [figures]struct {
 	figureOverdue:     {read: countOverdue},
 	figureLost:        {findLost, maxJudgedTTL},
 	figureBlockedKeys: {countBlockedKeys, 15 * time.Second},
+	figureStuckLines:  {findStuckLines, 15 * time.Second},
 	figureSchedules:   {read: readSchedules},
 	figureActive:      {surveyActive, 15 * time.Second},
 	figureWaiting:     {read: surveyWaiting},
@@ -84,6 +86,7 @@ type findings struct {
 	states     typestate.States
 	causes     []deadletter.Group
 	holders    []tasks.Holder
+	lines      []tasks.StuckLine
 	schedules  []queues.ScheduleView
 	blockers   map[string]*tasks.Holder // by a schedule's type: the failed task that keeps the key of its last task
 	overdue    []queues.OverdueTask
@@ -152,6 +155,11 @@ func countBlockedKeys(ctx context.Context, source *queues.Source) count {
 	}
 	blocked, err := source.Searcher(nil).BlockedKeys(ctx)
 	return counted(len(blocked.Holders), blocked.Incomplete, err).with(findings{holders: blocked.Holders})
+}
+
+func findStuckLines(ctx context.Context, source *queues.Source) count {
+	lines, incomplete, err := source.StuckLines(ctx)
+	return counted(len(lines), incomplete, err).with(findings{lines: lines})
 }
 
 func readSchedules(ctx context.Context, source *queues.Source) count {

@@ -2,12 +2,10 @@ package queues
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/exclusive"
-	"oneeffect/internal/message"
 	"oneeffect/internal/tasks"
 )
 
@@ -33,24 +31,27 @@ func (o *Source) keyFreeAfterCancel(ctx context.Context, c claim.Claim) time.Tim
 	return keyFreeAt(stored)
 }
 
-// HolderOf returns the task that has c's exclusive key, or nil if c does not lack its key, or that is free. It reads the
-// key's item, because the holder that a waiter's claim names may have ended. Both of its reads may be outdated.
+// HolderOf returns the task that has c's exclusive key, or else the first in that key's line. It returns nil if c does not lack
+// its key, or no task precedes it. It reads the key's item, because the task that a waiter's claim names may have ended. Its
+// reads may be outdated.
 func (o *Source) HolderOf(ctx context.Context, c *claim.Claim) (*tasks.Holder, error) {
-	if !exclusive.LacksKey(c) {
+	if !exclusive.LacksKey(c) && (c == nil || c.Exclusion.Key == "" || c.Phase() != claim.PhaseQueued) {
 		return nil, nil
 	}
-	id, err := o.Records.KeyHolder(ctx, c.Exclusion.Key)
-	if err != nil || id == "" || id == c.ID {
+	item, err := o.Records.KeyItem(ctx, c.Exclusion.Key)
+	if err != nil || item.Holder == c.ID {
 		return nil, err
 	}
-	stored, err := o.Records.Claim(ctx, id)
-	if errors.Is(err, message.ErrNotFound) {
-		return nil, nil
+	if c.Status != claim.StatusInProgress { // it has left the line
+		item.Line = nil
 	}
-	if err != nil || exclusive.Free(c.Exclusion.Key, &stored) {
+	head, holds, err := o.headOf(ctx, c.Exclusion.Key, item)
+	if err != nil || head == nil || head.Claim.ID == c.ID {
 		return nil, err
 	}
-	return new(o.holder(&stored, c.Origin.Consumer)), nil
+	h := o.holder(head, c.Origin.Consumer)
+	h.InLine = !holds
+	return &h, nil
 }
 
 // holder describes the holder of a key to a caller who is looking at the given consumer's tasks.

@@ -49,7 +49,7 @@ func (o *Source) claimOf(ctx context.Context, ref tasks.Ref) (stored claim.Store
 
 // withHolder describes a claim to the depth tasks.Alone. After an error, only the holder is missing.
 func (o *Source) withHolder(ctx context.Context, stored claim.Stored) (t tasks.Task, err error) {
-	if t = tasks.OfClaim(stored, o.now()); stored.Claim.Excluded() {
+	if t = tasks.OfClaim(stored, o.now()); stored.Claim.Excluded() || stored.Claim.Phase() == claim.PhaseQueued {
 		t.Family.Holder, err = o.HolderOf(ctx, &stored.Claim)
 	}
 	return t, err

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"
@@ -122,8 +123,10 @@ type Records interface {
 	Endings(ctx context.Context, consumer string, period time.Duration) (claim.Endings, error)
 	// Schedules returns the store of the schedules' items.
 	Schedules() schedule.Store
-	// KeyHolder returns the id of the claim that took an exclusive key last, or "". key is an exclusive.Hash.
-	KeyHolder(ctx context.Context, key string) (string, error)
+	// KeyItem returns the item of an exclusive key, or the zero value. key is an exclusive.Hash.
+	KeyItem(ctx context.Context, key string) (exclusive.Item, error)
+	// KeyItems returns up to limit items of keys that were last taken before a time, by key. If withLine is set, they have a line.
+	KeyItems(ctx context.Context, before time.Time, withLine bool, limit int) (map[string]exclusive.Item, error)
 }
 
 // QueueError is a failure to read the dead letters of an entity, or to send to it.

@@ -1,6 +1,7 @@
 package workersvc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"oneeffect/internal/azure/servicebus"
+	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/core/handler"
@@ -65,6 +67,21 @@ func (s *Service) maintainOrder(ctx context.Context, group *errgroup.Group) {
 			return nil
 		})
 	}
+}
+
+// tidyKeys removes the lines and items that were left behind, as by a waiter that was cancelled.
+func (s *Service) tidyKeys(ctx context.Context, pace claim.Pace) error {
+	const idle, most = time.Hour, 10_000
+	db := s.conns.Cosmos
+	keys := &exclusive.Keys{Store: db.ExclusiveKeys(), Pages: db.ExclusiveKeys(), Sources: s.sources, Claims: &claim.Manager{Store: db.Claims(), Timeout: operatorTimeout}}
+	items, failed := db.Finder().KeyItems(ctx, time.Now().Add(-idle), false, most)
+	for key := range items {
+		if err := pace(ctx); err != nil {
+			return err
+		}
+		failed = cmp.Or(failed, keys.Tidy(ctx, key, time.Now()))
+	}
+	return failed
 }
 
 func (s *Service) refuseOrder(cause error) error {

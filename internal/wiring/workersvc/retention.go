@@ -50,6 +50,9 @@ func (s *Service) sweep(ctx context.Context) (stop func()) {
 		Store: db.Finder(), Claims: db.Claims(), Consumer: s.setup().Consumer, Keep: s.cfg.Derive(nil).Keep, Forget: s.cfg.Forget,
 		Process: s.cfg.ID, Timeout: operatorTimeout, Log: s.deps.Log,
 	}
+	if len(s.sources) > 0 {
+		sweeps.TidyKeys = s.tidyKeys
+	}
 	var running sync.WaitGroup
 	running.Go(func() { sweeps.Run(cosmos.Unmeasured(ctx)) })
 	return func() {
