@@ -191,12 +191,13 @@ func TestOrdered_KeepsTheOrderOfStarts(t *testing.T) {
 func TestOrdered_UncontendedTaskMakesFourRequests(t *testing.T) {
 	inMarket(t, false, func(m *market) {
 		m.start(3)
+		started := m.Hub.Last()
 		for n := range 4 {
 			m.burst(5, n, n)
 			time.Sleep(time.Second)
 		}
 		m.want(time.Second, 5, upTo(3)...)
-		requests := m.count(0, func(e control.Event) bool {
+		requests := m.count(started, func(e control.Event) bool {
 			return e.Service == "cosmos" && e.Kind == "request" && e.Key != "" && (e.Key[0] != '~' || strings.HasPrefix(e.Key, "~exclusive:")) && strings.HasPrefix(e.Client, "worker")
 		})
 		if requests != 4*20 {

@@ -19,12 +19,8 @@ type Floors interface {
 	SetFloor(ctx context.Context, floor Position) error
 }
 
-const (
-	// floorLag is how long after a message has arrived a peek may pass its number. It is a margin for a late peek.
-	floorLag = 2 * time.Second
-	// worthStoring is how many peeks a floor must save before it is written.
-	worthStoring = 50
-)
+// worthStoring is how many peeks a floor must save before it is written.
+const worthStoring = 50
 
 var floorPause = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Second, Early: 0.5}
 
@@ -45,7 +41,7 @@ func (s *Source) Maintain(ctx context.Context, warn func(error)) error {
 		if partitioned {
 			return delivery.ErrPartitioned
 		}
-		if message.Pause(ctx, floorLag) != nil {
+		if message.Pause(ctx, peekMargin) != nil {
 			return nil
 		}
 		reached, err := s.raiseFloor(ctx, at)

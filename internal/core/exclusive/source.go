@@ -26,6 +26,8 @@ const (
 	// sightingLasts is how long a message counts as still there. After that, a peek is cheaper than the requests to Cosmos DB
 	// that would find its task finished.
 	sightingLasts = 100 * time.Millisecond
+	// peekMargin is how long after a message has arrived its absence from a peek counts. It is a margin for a late peek.
+	peekMargin = 2 * time.Second
 	// recreationTakes is how long peeks must have paused before an entity may have been recreated unnoticed.
 	recreationTakes = 5 * time.Second
 )
@@ -372,8 +374,12 @@ func (s *Source) borrow(ctx context.Context, key string, own Position) (original
 	}, nil
 }
 
-// has reports whether the original at p may still be delivered.
+// has reports whether the original at p may still be delivered. One that has just been enqueued counts as there, which saves a
+// peek in every burst.
 func (s *Source) has(ctx context.Context, p Position, now time.Time) (bool, error) {
+	if now.Sub(time.UnixMilli(p.At)).Abs() < peekMargin {
+		return true, nil
+	}
 	page, err := s.peek(ctx, p.Seq, 1)
 	if err != nil || len(page) == 0 {
 		return false, err

@@ -88,9 +88,17 @@ func (s *Service) refuseOrder(cause error) error {
 	return refuseSource(fmt.Sprintf("handler %q is ordered (WithOrdered or limits.ordered)", orderedTypes(s.handlers)[0]), cause.Error())
 }
 
-// confirmOrder returns an error if the settings of the source, or of the retry queue, show that it keeps no order. A worker
-// may lack the right to read them, so any other error is only logged.
+// confirmOrder returns an error if the messages or settings of the source, or of the retry queue, show that it keeps no order.
+// A worker may lack the right to read those settings, so any other error is only logged.
 func (s *Service) confirmOrder(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeRetry)
+	defer cancel()
+	for _, source := range s.sources {
+		// A namespace may reject this peek. The first message of a second partition then shows the same.
+		if page, _ := source.Peek(ctx, servicebus.LastSequence, 1); len(page) > 0 && page[0].Sequence > servicebus.LastSequence {
+			return s.refuseOrder(servicebus.Entity{Name: source.Entity, Partitioned: true}.CheckOrder())
+		}
+	}
 	if len(s.sources) == 0 || s.deps.Dial != nil && s.deps.Management == nil { // a dialer does not carry those requests
 		return nil
 	}
@@ -102,8 +110,6 @@ func (s *Service) confirmOrder(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeRetry)
-	defer cancel()
 	var source, retries servicebus.Entity
 	if s.cfg.Topic != "" {
 		source, err = manager.Subscription(ctx, s.cfg.Topic, s.cfg.Subscription)
