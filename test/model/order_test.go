@@ -63,6 +63,7 @@ type lineWorker struct {
 	joins    bool // the task is postponed, or behind another, so its write does not take the key
 	known    [lineTasks]bool
 	draft    lineItem
+	changed  bool // the draft has new entries, or lacks some
 	current  bool // the item has not been written since the worker read it
 }
 
@@ -129,6 +130,7 @@ func (s lineState) moves(i int, mu lineMutant) (next []lineState, overtakes bool
 		if w.draft.waits[w.task] = !holds; w.joins || holds {
 			w.next = lineWritesItem
 		}
+		w.changed = w.draft != s.item
 	case lineReadsHolder: // O5
 		if w.draft.holder > 0 && s.claims[w.draft.holder-1] == claimIsOpen {
 			w.joins, w.next = true, lineWritesItem
@@ -140,15 +142,19 @@ func (s lineState) moves(i int, mu lineMutant) (next []lineState, overtakes bool
 		case s.claims[front] == claimIsOpen:
 			w.joins, w.next = true, lineWritesItem
 		case s.claims[front] == claimHasEnded || w.next != linePeeksFront:
-			w.draft.waits[front], w.next = false, lineReadsFront
+			w.draft.waits[front], w.changed, w.next = false, true, lineReadsFront
 		}
 	case linePeeksFront:
 		if s.messages[front] == messageIsOriginal || mu.neverPeeks {
 			w.joins, w.next = true, lineWritesItem
 		} else if mu.trustsFirstRead {
-			w.draft.waits[front], w.next = false, lineReadsFront
+			w.draft.waits[front], w.changed, w.next = false, true, lineReadsFront
 		}
 	case lineWritesItem:
+		if w.joins && !w.changed {
+			*w = lineWorker{next: lineCopies, task: w.task}
+			break
+		}
 		if !w.current && !mu.writesBlindly {
 			*w = lineWorker{}
 			break
