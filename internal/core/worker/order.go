@@ -34,7 +34,7 @@ func (g exclusion) admitInOrder(ctx context.Context) (later delivery.Settlement,
 		return later, true
 	}
 	later = delivery.InPlace(surveyBackoff.Delay(g.delivery.Retries))
-	g.reportNotRun(ctx, slog.LevelWarn, g.delivery, later, message.Line("the order of the task is not known yet: "+err.Error()))
+	g.reportNotRun(ctx, slog.LevelWarn, g.task.Type, g.delivery, later, message.Line("the order of the task is not known yet: "+err.Error()))
 	return later.WithResult(false, err), false
 }
 
@@ -63,7 +63,7 @@ func (a *attempt) rejectOvertaken(ctx context.Context, c *claim.Claim) delivery.
 	default:
 		s.Claim, s.Reason = c.ID, cmp.Or(a.delivery.Text("DeadLetterReason"), message.MessageExpired)
 	}
-	a.reportNotRun(ctx, slog.LevelWarn, a.delivery, s, whyOvertaken)
+	a.reportNotRun(ctx, slog.LevelWarn, a.task.Type, a.delivery, s, whyOvertaken)
 	return s
 }
 
