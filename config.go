@@ -244,14 +244,14 @@ func ConfigFromArgs(args []string) (Config, error) {
 
 // yieldingFlags are the worker's flags whose names an existing program may already use for flags of its own. Every new
 // flag belongs here.
-var yieldingFlags = []string{"finish-only", "strict-key"}
+var yieldingFlags = []string{"finish-only", "forget", "strict-key"}
 
 // ConfigFromFlags is like [ConfigFromArgs], for a program that has flags or arguments of its own. It adds the worker's
 // flags to flags, usually [flag.CommandLine], and parses args: call it instead of [flag.Parse]. Only the worker's flags
 // have environment variables.
 //
-// If the program already defines -finish-only or -strict-key, it keeps that flag, and only the variable sets the
-// worker's. Any other flag that both define is an error.
+// If the program already defines -finish-only, -forget or -strict-key, it keeps that flag, and only the variable sets
+// the worker's. Any other flag that both define is an error.
 func ConfigFromFlags(flags *flag.FlagSet, args []string) (_ Config, err error) {
 	s := workersvc.Defaults()
 	workerFlags := flag.NewFlagSet("worker", flag.ContinueOnError)

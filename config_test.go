@@ -84,6 +84,16 @@ func TestConfigFromFlags_LeavesANewerFlagToTheProgram(t *testing.T) {
 	}
 }
 
+func TestConfigFromFlags_LeavesForgetToTheProgram(t *testing.T) {
+	t.Setenv("ONEEFFECT_WORKER_FORGET", "2160h")
+	flags := flag.NewFlagSet("shop", flag.ContinueOnError)
+	own := flags.String("forget", "", "")
+	c, err := ConfigFromFlags(flags, []string{"-forget", "mine"})
+	if err != nil || *own != "mine" || c.Forget != 2160*time.Hour {
+		t.Errorf("the program got %q and the worker %v, %v", *own, c.Forget, err)
+	}
+}
+
 func TestConfigFromArgs_KeysAreStrictUnlessTheFlagIsFalse(t *testing.T) {
 	for args, allowed := range map[string]bool{"": false, "-strict-key": false, "-strict-key=false": true} {
 		if c, err := ConfigFromArgs(strings.Fields(args)); err != nil || c.AllowNullKeyParts != allowed || c.service().AllowNullKeyParts != allowed {
