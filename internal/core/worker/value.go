@@ -92,6 +92,6 @@ func (a *attempt) retire(ctx context.Context, state *claim.State) {
 		return
 	}
 	if err := a.Claims.Retire(ctx, &state.Claim); err != nil {
-		a.logTask(ctx, slog.LevelWarn, "stored message and results stay until the claim expires", slog.Any("err", err))
+		a.logTask(ctx, slog.LevelWarn, "stored message and results stay until the task's data expires", slog.Any("err", err))
 	}
 }

@@ -230,7 +230,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 // advice has dead-letter descriptions by reason. They replace the worker's default descriptions, which are
 // written for the orchestrator's executions.
 var advice = map[string]string{
-	message.TooOld:               "the message was first enqueued more than 21 days ago, so its claim may have expired: check the downstream, then replay it with an assertion or cancel its task",
+	message.TooOld:               "the message was first enqueued more than 21 days ago, so its claim may have been lost or forgotten: check the downstream, then replay it with an assertion or cancel its task",
 	message.IdempotencyKeyReused: "an earlier message had the same type and key but a different payload: discard this one if it is a resend, replay it under a new key if it corrects one that failed without an effect, or give the worker a more specific -key",
 }
 

@@ -5,8 +5,8 @@
 //
 // A claim's id depends on the consumer, the message's key and its type (the first, if the message lists several). It
 // does not depend on the handler, the delivery or the rest of the envelope. A message without a key is dead-lettered. A
-// message's age counts from its first enqueue. If the message is so old that its claim may have expired, it runs only
-// on an operator's assertion.
+// message's age counts from its first enqueue. If the message is so old that its claim may have been lost or
+// forgotten, it runs only on an operator's assertion.
 //
 // A message gets a worker.Refusal if its key has a null part, if its default type contains an id, or if its key or type
 // depends on half of a surrogate pair. A refusal changes no key or id.

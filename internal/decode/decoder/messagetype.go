@@ -222,7 +222,8 @@ func (c *Consumer) warnOfUniqueTypes(ctx context.Context, d delivery.Delivery, m
 	if c.types.looksUnique(m.messageType) {
 		c.Log.LogAttrs(ctx, slog.LevelWarn, "message types look unique per message, so a resend with the same key runs again",
 			slog.String("message", d.MessageID), slog.String("typeFrom", c.typeSource()),
-			slog.String("remedy", "set -type-from none with -type, or set -type-from to an expression for the stable part of the type"))
+			slog.String("remedy", "set -type-from none with -type, or set -type-from to an expression for the stable part of the type; "+
+				"that changes the tasks' ids, so first run taskctl accept with the same --type-from"))
 	}
 }
 

@@ -98,6 +98,9 @@ func TestDecode_WarnsOnceOfUniqueTypes(t *testing.T) {
 		if got := strings.Count(log.String(), "look unique"); got != test.warnings || len(c.types.seen) > typeSample {
 			t.Errorf("%s: %d warnings and %d stored types, want %d warnings", test.name, got, len(c.types.seen), test.warnings)
 		}
+		if got := strings.Count(log.String(), "taskctl accept"); got != test.warnings {
+			t.Errorf("%s: %d warnings name taskctl accept, want %d", test.name, got, test.warnings)
+		}
 	}
 }
 

@@ -9,7 +9,8 @@ import (
 
 // SharedClaimsRemedy is the advice for an operator when workers on two Service Bus namespaces use the same
 // database and consumer name, and so share their claims.
-const SharedClaimsRemedy = "give the newer deployment its own -cosmos-database or -consumer, unless one namespace replaces the other"
+const SharedClaimsRemedy = "unless one namespace replaces the other, give the newer deployment its own -cosmos-database or -consumer; " +
+	"it then remembers no key, so first let its open tasks end, and pass the keys that may be resent to taskctl mark-done"
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.
 // It retains a non-standard port, because the port distinguishes two emulators.
