@@ -86,6 +86,10 @@ func (s *Sweeper) Run(ctx context.Context) {
 }
 
 func (s *Sweeper) repeat(ctx context.Context, j job) {
+	run, failure := s.sweep, "-keep not applied to every claim; the worker tries again"
+	if j.name == keysJob+s.Consumer {
+		run, failure = s.tidy, "items of unused exclusive keys not removed; the worker tries again"
+	}
 	for delay, failures := startDelay, 0; message.Pause(ctx, delay) == nil; j.atStart = false {
 		delay = Interval
 		mine, err := s.Store.RecordSweep(ctx, j.name, false, func(age time.Duration, done bool) bool {
@@ -94,17 +98,15 @@ func (s *Sweeper) repeat(ctx context.Context, j job) {
 			}
 			return done && (j.atStart || age >= j.every-time.Minute) || !done && age >= lapse
 		})
-		if mine && j.name == keysJob+s.Consumer {
-			err = s.tidy(ctx, j)
-		} else if mine {
-			err = s.sweep(ctx, j)
+		if mine {
+			err = run(ctx, j)
 		}
 		if err == nil || ctx.Err() != nil {
 			failures = 0
 			continue
 		}
 		delay, failures = failureBackoff.Delay(failures), failures+1
-		s.Log.LogAttrs(ctx, slog.LevelWarn, "-keep not applied to every claim; the worker tries again", slog.Any("err", err))
+		s.Log.LogAttrs(ctx, slog.LevelWarn, failure, slog.Any("err", err))
 	}
 }
 
