@@ -69,6 +69,7 @@ type Worker struct {
 
 	Schedules  map[string]message.Schedule `json:"schedules,omitempty"`  // by type: the schedule that the worker has
 	Exclusive  []string                    `json:"exclusive,omitempty"`  // the types that have an exclusive key
+	Ordered    []string                    `json:"ordered,omitempty"`    // those whose tasks start in the order of their messages
 	Succeeding map[string]string           `json:"succeeding,omitempty"` // by type that has a previous handler: the version of the current one
 }
 

@@ -107,7 +107,7 @@ func (w Worker) Row(s Setup, state string) WorkerRow {
 		Service: s.Service, Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription, RetryQueue: s.RetryQueue, EventsTopic: s.EventsTopic,
 		Format: s.Format, Consumer: s.Consumer, Key: s.Key, KeyFunc: s.KeyFunc, Type: s.Type, TypeFrom: s.TypeFrom,
 		Types: s.Types, Projections: s.Projections, Requires: s.Requires, Deadlines: s.Deadlines, KeyWindows: s.KeyWindows, Namespace: s.Namespace, SendTo: s.SendTo,
-		FinishOnly: s.FinishOnly, Schedules: s.Schedules, Exclusive: s.Exclusive, Remembers: s.Remembers, Succeeding: s.Succeeding,
+		FinishOnly: s.FinishOnly, Schedules: s.Schedules, Exclusive: s.Exclusive, Ordered: s.Ordered, Remembers: s.Remembers, Succeeding: s.Succeeding,
 	}
 }
 
