@@ -1,9 +1,13 @@
 package oneeffecttest
 
 import (
+	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"oneeffect"
 )
@@ -36,4 +40,32 @@ func TestOrdered_CrashTestChecksTheOrder(t *testing.T) {
 	if found := clean.judge(nil); found == nil || !strings.Contains(found.problem, "ordered key") {
 		t.Errorf("got %+v", found)
 	}
+}
+
+func TestOrdered_YAMLHandlerKeepsTheOrderThroughAnOutage(t *testing.T) {
+	config := oneeffect.Config{Format: "json", Key: ".messageId", Type: "t", HandlersYAML: []byte(
+		`[{type: t, idempotency: {honoured: true}, request: {url: "http://api", json: .payload.n}, limits: {exclusive: .payload.seller, ordered: true}}]`)}
+	var down atomic.Bool
+	api := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if down.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
+	Run(t, Options{Config: config, Downstream: api}, func(t *testing.T, s *System) {
+		for n := range 6 {
+			down.Store(n < 5)
+			s.Send(Message{Body: fmt.Sprintf(`{"seller":"a","n":%d}`, n)})
+			time.Sleep(7 * time.Second)
+		}
+		s.Drain()
+		var applied string
+		for _, c := range s.Calls() {
+			if c.Status == http.StatusOK {
+				applied += strings.TrimSpace(c.Body)
+			}
+		}
+		if applied != "012345" {
+			t.Errorf("got the changes %s", applied)
+		}
+	})
 }

@@ -25,7 +25,9 @@ func TestOrdered_ReplayNeedsOutOfOrder(t *testing.T) {
 			o.t.Errorf("the console has no checkbox:\n%s", page)
 		}
 		o.mustRun("taskctl dead-letters replay --all --out-of-order --reason checked" + o.source.flags)
-		o.await("the replay", func() bool { return prose.Names(o.mustRun("taskctl get "+orderKey+o.source.flags), "status & "+completed) })
+		o.await("the replay", func() bool {
+			return prose.Names(o.mustRun("taskctl get "+orderKey+o.source.flags), "status & "+completed)
+		})
 	})
 }
 

@@ -191,6 +191,26 @@ var exclusiveMutants = []mutant{
 		"../test/order.TestOrdered_KeepsTheOrderOfPostponedTasks",
 	},
 	{
+		"O4", "a fault of the decoder replaces an original by a copy", "core/exclusive/order_turn.go",
+		`k != nil && s.Action == delivery.ScheduleRetry`, `k == nil && s.Action == delivery.ScheduleRetry`,
+		"../test/order.TestOrdered_KeepsTheOrderThroughAFaultOfTheDecoder",
+	},
+	{
+		"O9", "each worker spends the whole budget for peeks", "wiring/workersvc/order.go",
+		`max(fleet.In(p.peers.own.Namespace).CountOrdering(), 1)`, `min(fleet.In(p.peers.own.Namespace).CountOrdering(), 1)`,
+		"../test/order.TestOrdered_LeavesHalfOfTheCredits",
+	},
+	{
+		"O12", "a starting worker ignores the floor", "core/exclusive/floor.go",
+		`if loaded {`, `if loaded || true {`,
+		"../test/order.TestOrdered_StartingWorkerSkipsScheduledMessages",
+	},
+	{
+		"O12", "a view survives its entity", "core/exclusive/source.go",
+		`original && p.Seq <= s.cursor.Seq && p.At > s.cursor.At`, `false`,
+		"../test/order.TestOrdered_StartsAgainOnARecreatedQueue",
+	},
+	{
 		"O6", "an entry without a claim is gone", "core/exclusive/order.go",
 		`present || err != nil`, `present && err != nil`,
 		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",

@@ -95,4 +95,8 @@ var exclusiveHistoryMutants = []promiseMutant{
 		original: `j.ForgetAttempts()
 		return`, replacement: `return`,
 	}, "accounts"},
+	{mutant{
+		invariants: only + "INLINE", description: "an ordered task takes a free key although an earlier one waits", file: "core/exclusive/order.go",
+		original: `s.Blocker, err = k.clearFront(ctx, d, own, now)`, replacement: `_, err = k.clearFront(ctx, d, own, now)`,
+	}, "listings"},
 }

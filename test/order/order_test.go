@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -254,16 +255,35 @@ func TestOrdered_StartsAgainOnARecreatedQueue(t *testing.T) {
 
 // Workers that drain a backlog leave half of the credits to others (exclusive/O9).
 func TestOrdered_LeavesHalfOfTheCredits(t *testing.T) {
-	inMarket(t, false, func(m *market) {
-		const tasks = 300
-		m.start(8)
-		peak := m.WatchCredits()
-		m.burst(tasks, 0, 0)
-		m.want(time.Minute, tasks, 0)
-		if peeks := peak() - tasks; peeks > servicebus.StandardCredits/2+tasks/2 || m.count(0, func(e control.Event) bool { return e.Kind == "throttled" }) > 0 {
-			m.t.Errorf("the workers spent %d credits in a second, or a request was throttled", peeks)
+	const tasks, workers = 300, 8
+	for name, before := range map[string]int{"running workers": workers, "starting workers": 0} {
+		t.Run(name, func(t *testing.T) {
+			inMarket(t, false, func(m *market) {
+				m.start(before)
+				peak := m.watchPeeks()
+				m.burst(tasks, 0, 0)
+				m.start(workers - before)
+				if m.want(time.Minute, tasks, 0); peak() > servicebus.StandardCredits/2 || peak() == 0 {
+					m.t.Errorf("the workers spent %d credits on peeks in a second", peak())
+				}
+			})
+		})
+	}
+}
+
+// watchPeeks returns a function that reports the most credits so far that were spent in one second, except on sends and receives.
+func (m *market) watchPeeks() (peak func() int64) {
+	var most atomic.Int64
+	spent, last := m.ServiceBus.CreditsSpent(), m.Hub.Last()
+	m.Go(func(ctx context.Context) error {
+		for time.Sleep(time.Second - time.Nanosecond); ctx.Err() == nil; time.Sleep(time.Second) {
+			moved := m.count(last, func(e control.Event) bool { return e.Kind == "enqueued" || e.Kind == "delivered" })
+			most.Store(max(most.Load(), int64(m.ServiceBus.CreditsSpent()-spent-moved)))
+			spent, last = m.ServiceBus.CreditsSpent(), m.Hub.Last()
 		}
+		return nil
 	})
+	return most.Load
 }
 
 // A dead letter that has lost its place does not run when another tool resubmits it (exclusive/O11).

@@ -51,7 +51,8 @@ type feature struct {
 }
 
 var features = []feature{
-	{"Exclusive keys", "The worker exits at start", useExclusiveKey, "a b"},
+	{"Exclusive keys", "The worker exits at start", useKey(oneeffect.WithExclusive), "a b"},
+	{"Ordered keys", "The worker exits at start", useKey(oneeffect.WithOrdered), "a b"},
 	{"Schedules", "The worker exits at start", useSchedule, "tick"},
 	{"`Start`", "It returns an error", useStart, "a"},
 	{"Starts of `sqltx`", "It returns an error, or its row is rejected", useStoredStart, "a"},
@@ -244,22 +245,24 @@ func (p *trial) step(wf *flow, call string) (string, error) {
 	return oneeffect.RunStep(wf, "record", oneeffect.AtMostOnce(), func(context.Context, oneeffect.Task[string]) (string, error) { return p.record(call) })
 }
 
-func useExclusiveKey(p *trial) error {
-	account := make(chan struct{}, 1)
-	err := p.run(func(w *oneeffect.Worker) {
-		oneeffect.Handle(w, "job", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[string]) (string, error) {
-			select {
-			case account <- struct{}{}:
-				defer func() { <-account }()
-			default:
-				return p.record("overlap")
-			}
-			time.Sleep(2 * time.Second)
-			return p.record(t.Payload)
-		}, oneeffect.WithExclusive(func(string) string { return "account" }))
-	})
-	p.send("a", "b")
-	return err
+func useKey(option func(func(string) string) oneeffect.Option) func(*trial) error {
+	return func(p *trial) error {
+		account := make(chan struct{}, 1)
+		err := p.run(func(w *oneeffect.Worker) {
+			oneeffect.Handle(w, "job", oneeffect.AtMostOnce(), func(_ context.Context, t oneeffect.Task[string]) (string, error) {
+				select {
+				case account <- struct{}{}:
+					defer func() { <-account }()
+				default:
+					return p.record("overlap")
+				}
+				time.Sleep(2 * time.Second)
+				return p.record(t.Payload)
+			}, option(func(string) string { return "account" }))
+		})
+		p.send("a", "b")
+		return err
+	}
 }
 
 func useSchedule(p *trial) error {

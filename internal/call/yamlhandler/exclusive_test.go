@@ -70,3 +70,14 @@ func TestExclusive_ReportsBracesAnywhere(t *testing.T) {
 		t.Errorf("got %v, want an error that shows how to insert a value", err)
 	}
 }
+
+func TestOrdered_NeedsAnExclusiveKey(t *testing.T) {
+	if d, err := readWithLimits("exclusive: .payload.a, ordered: true"); err != nil || !d[0].Ordered {
+		t.Errorf("got %+v, %v", d, err)
+	}
+	for limits, want := range map[string]string{"ordered: true": "limits.exclusive", "exclusive: .payload.a, ordered: .payload.b": "ordered"} {
+		if _, err := readWithLimits(limits); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 4") {
+			t.Errorf("%s: %v, want an error about %s on line 4", limits, err, want)
+		}
+	}
+}

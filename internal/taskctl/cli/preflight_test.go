@@ -66,7 +66,7 @@ func TestPreflight_ReportsFailedProbes(t *testing.T) {
 	f.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
 	env[0] = strings.Replace(env[0], "RootManageSharedAccessKey", "NoManage", 1)
 	got := taskctl(t, env, "preflight")
-	if got.code != command.ExitFailed || !strings.HasSuffix(got.out, "\npreflight: 31 probes, 0 hold\n") {
+	if got.code != command.ExitFailed || !strings.HasSuffix(got.out, "\npreflight: 32 probes, 0 hold\n") {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for _, text := range []string{"batch-rollback: ", "expected: ", "permission", "every probe"} {

@@ -57,7 +57,7 @@ func TestDoctor_ExistingQueue(t *testing.T) {
 
 	s.env[0] = strings.Replace(s.env[0], "RootManageSharedAccessKey", "NoManage", 1)
 	s.expect(t, "doctor --topic sales --subscription shipping", command.ExitOK, "2 entities & 5 not checked & 0 broken")
-	s.expect(t, "preflight", command.ExitFailed, "31 probes & 0 hold & 31 not checked")
+	s.expect(t, "preflight", command.ExitFailed, "32 probes & 0 hold & 32 not checked")
 }
 
 func TestDoctor_NeverAdvisesRecreatingANamedQueue(t *testing.T) {
