@@ -22,8 +22,9 @@ const (
 	// 1/backgroundShare (2%). Each can also save up unused credits for burstTime, a quarter of a second. So in any
 	// second, a process spends at most 25% of the credits on commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
-	// The peeks of all workers with ordered handlers get 2/5 of the credits, and so at most half in any second.
-	orderShare = 2.5
+	// The peeks of all workers with ordered handlers get a third of the credits, and so at most 42% in any second. That leaves
+	// room for the receives of workers that start on a backlog.
+	orderShare = 3
 	burstTime  = time.Second / 4
 
 	throttledWait = 2 * time.Second // the wait that Service Bus's throttling error, 50009, recommends
@@ -44,7 +45,7 @@ type budgets struct{ commands, background, order budget }
 
 func newBudgets(credits int) *budgets {
 	each := time.Second / time.Duration(credits)
-	return &budgets{budget{interval: commandShare * each}, budget{interval: backgroundShare * each}, budget{interval: time.Duration(orderShare * float64(each))}}
+	return &budgets{budget{interval: commandShare * each}, budget{interval: backgroundShare * each}, budget{interval: orderShare * each}}
 }
 
 func (b *budgets) of(ctx context.Context) *budget {
