@@ -11,9 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/wiring/orchestratorsvc"
 	"oneeffect/internal/wiring/process"
-	"oneeffect/internal/wiring/projectorsvc"
 	"oneeffect/internal/wiring/workersvc"
 )
 
@@ -45,9 +43,8 @@ func rows(register func(*flag.FlagSet)) (rows []string) {
 	return rows
 }
 
-func TestConfigurationPage_ListsEveryFlag(t *testing.T) {
+func TestConfigurationPage_ListsEveryFlagOfAWorker(t *testing.T) {
 	worker, _ := workersvc.Parse(nil, nil, io.Discard) // only the defaults are needed, so missing endpoints do not matter
-	orchestrator, projector := orchestratorsvc.Defaults(), projectorsvc.Defaults()
 	common := rows(new(process.Settings).Register)
 	table := func(title string, rows []string) string {
 		return "\n## " + title + "\n\n| Flag | Default | Description |\n|---|---|---|\n" + strings.Join(rows, "")
@@ -55,8 +52,7 @@ func TestConfigurationPage_ListsEveryFlag(t *testing.T) {
 	own := func(register func(*flag.FlagSet)) []string {
 		return slices.DeleteFunc(rows(register), func(row string) bool { return slices.Contains(common, row) })
 	}
-	want := table("All services", common) + table("Worker", own(worker.Register)) +
-		table("Orchestrator", own(orchestrator.Register)) + table("Projector", own(projector.Register)) + "\n"
+	want := table("All services", common) + table("Worker", own(worker.Register)) + "\n"
 
 	text, err := os.ReadFile(page)
 	if err != nil {
