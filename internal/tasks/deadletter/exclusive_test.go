@@ -55,3 +55,25 @@ func TestCheckDiscard_RefusesWhateverTheReason(t *testing.T) {
 		}
 	}
 }
+
+// Only an ordered task that has freed its key needs OutOfOrder (deadletter/O16).
+func TestCheckReplay_RefusesAnOrderedTaskThatHasLostItsPlace(t *testing.T) {
+	for name, test := range map[string]struct {
+		effect           string
+		ordered, refused bool
+	}{
+		"freed":     {journal.EffectNone, true, true},
+		"half done": {journal.EffectPartial, true, false},
+		"unordered": {journal.EffectNone, false, false},
+	} {
+		m, c := Message{Run: 1, Ordered: test.ordered}, claim.Claim{Run: 1, Status: claim.StatusFailed, Exclusion: claim.Exclusion{Key: "k"}}
+		m.OriginalEnqueuedAt, c.Failure = time.Now(), &journal.Failure{Reason: message.DownstreamRejected, Outcome: test.effect}
+		m.Judge(&claim.Stored{Claim: c}, time.Now())
+		if err := m.CheckReplay(ReplayOptions{}); errors.Is(err, ErrOutOfOrder) != test.refused {
+			t.Errorf("%s: got %v, want a refusal: %t", name, err, test.refused)
+		}
+		if err := m.CheckReplay(ReplayOptions{OutOfOrder: true}); err != nil {
+			t.Errorf("%s, out of order: %v", name, err)
+		}
+	}
+}
