@@ -45,7 +45,7 @@ type Workflow[P any] struct {
 //   - calls [Workflow.Compensate] after a rejected or [AtLeastOnce] step, or with no step to undo;
 //   - uses the Workflow on another goroutine;
 //   - panics; or
-//   - exceeds a limit in docs/reference/workflow-rules.md.
+//   - exceeds a limit in docs/reference/limits.md.
 func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) (R, error), opts ...Option) {
 	r := w.register(taskType, reflect.TypeFor[P](), opts)
 	r.options.require(r.options.lookup == nil, "WithLookup applies to one step: pass it to RunStep")
