@@ -176,7 +176,7 @@ const (
 
 // runsTasks reports whether a process may hold claims.
 func runsTasks(client string) bool {
-	return isWorker(client) || slices.Contains([]string{approver, planner, teller, clerk, scribe, renter, receptionist}, roleOf(client))
+	return isWorker(client) || slices.Contains([]string{approver, planner, teller, clerk, scribe, renter, receptionist, lister}, roleOf(client))
 }
 
 // signalCount returns how many signals the claim has ever stored. If a write increases this count, the checks know that
@@ -204,9 +204,10 @@ func (d *document) queued() bool {
 }
 
 // queuedByStart checks the write with which a start records that it has sent the task's message. Each needs a send of its own.
+// An ordered worker makes the same write before it postpones an original (exclusive/O4).
 func (i *inspection) queuedByStart(id string, old, next *document, by string) {
 	i.exercise("C42")
-	if i.events.starts[by]--; i.events.starts[by] < 0 {
+	if i.events.starts[by]--; i.events.starts[by] < 0 && (roleOf(by) != lister || next.Exclusive.Key == "") {
 		i.violate("C42", "%s queues claim %s without having sent its message", by, id)
 	}
 	if old != nil && (!old.awaitsMessage() || !slices.Equal(old.Signals, next.Signals)) {
