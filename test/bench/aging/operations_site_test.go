@@ -173,9 +173,14 @@ func (s *operatedSite) taskctl(name, line, want string) {
 	})
 }
 
-// page measures a page of a console that has had no viewer, until it has all its figures. It must then contain want.
-func (s *operatedSite) page(name, path, want string) {
-	s.t.Helper()
+// viewer has a page open in a console that has had no other viewer.
+type viewer struct {
+	*operatedSite
+	load func() string
+	page string // as last loaded
+}
+
+func (s *operatedSite) view(path string, work func(*viewer)) {
 	at, deps := s.connect("operator")
 	conns, err := at.Open(deps, nil)
 	s.Must(err)
@@ -183,15 +188,40 @@ func (s *operatedSite) page(name, path, want string) {
 	server, err := (&consolesvc.Queues{Connections: conns, Registered: true, StoreLimit: time.Minute, Log: deps.Log}).Dashboard()
 	s.Must(err)
 	defer s.Go(server.Run)()
-	var page *httptest.ResponseRecorder
-	s.measure("console, "+name, &s.operator, func() {
-		s.await(2*time.Second, func() bool { // a browser reloads that often while the console counts
-			page = httptest.NewRecorder()
-			server.Handler().ServeHTTP(page, httptest.NewRequestWithContext(s.Context(), http.MethodGet, path, nil))
-			return !strings.Contains(page.Body.String(), `data-refresh="2000"`)
+	work(&viewer{operatedSite: s, load: func() string {
+		page := httptest.NewRecorder()
+		if server.Handler().ServeHTTP(page, httptest.NewRequestWithContext(s.Context(), http.MethodGet, path, nil)); page.Code != http.StatusOK {
+			s.t.Fatalf("%s: got %d:\n%.6000s", path, page.Code, page.Body)
+		}
+		return page.Body.String()
+	}})
+}
+
+// counting is in a page that has a reading under way.
+const counting = `data-refresh="2000"`
+
+// reloadWhile measures the loads of the page, which it repeats as often as a browser does.
+func (v *viewer) reloadWhile(name string, more func() bool) {
+	v.measure("console, "+name, &v.operator, func() {
+		v.await(0, func() bool {
+			if v.page = v.load(); !more() {
+				return true
+			}
+			if time.Sleep(2 * time.Second); !v.shows(counting) {
+				time.Sleep(8 * time.Second)
+			}
+			return false
 		})
 	})
-	if page.Code != http.StatusOK || !strings.Contains(page.Body.String(), want) {
-		s.t.Errorf("%s: got %d, want 200 and %q:\n%.6000s", path, page.Code, want, page.Body)
-	}
+}
+
+func (v *viewer) shows(text string) bool { return strings.Contains(v.page, text) }
+
+// page measures a page until it has all its figures. It must then contain want.
+func (s *operatedSite) page(name, path, want string) {
+	s.view(path, func(v *viewer) {
+		if v.reloadWhile(name, func() bool { return v.shows(counting) }); !v.shows(want) {
+			s.t.Errorf("%s lacks %q:\n%.6000s", path, want, v.page)
+		}
+	})
 }

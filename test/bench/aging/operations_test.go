@@ -110,7 +110,14 @@ func measureSources(s *operatedSite, scale int) {
 		s.send(queue, "wait", 300, func(i int) (string, job) { return fmt.Sprint(queue, ".", i/30), job{Do: []string{"approve", "72h"}[i%2]} })
 	}
 	time.Sleep(15 * time.Minute)
-	s.page("first page", "/sources", "q2")
+	s.view("/sources", func(v *viewer) {
+		v.reloadWhile("first page, all counts", func() bool { return v.shows(">counting<") })
+	})
+	s.view("/sources", func(v *viewer) {
+		v.reloadWhile("first page, all verdicts", func() bool { return v.shows("state unknown") })
+		end := time.Now().Add(2 * time.Minute)
+		v.reloadWhile("first page, two more minutes", func() bool { return time.Now().Before(end) })
+	})
 	s.page("one overview", "/sources/overview?source=q0", "approve")
 	s.taskctl("doctor", "doctor", "q2")
 }
