@@ -9,7 +9,7 @@ var consoleMutants = []mutant{
 	},
 	{
 		"Q2", "every viewer reads the counts", "tasks/overview/board.go",
-		`time.Now().Before(last.result.expires) {`, `time.Now().Before(last.result.at) {`,
+		`time.Now().Before(previous.expires) {`, `time.Now().Before(previous.at) {`,
 		"wiring/consolesvc.TestSources_ViewersShareOneLimitedReading",
 	},
 	{

@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/registry"
+	"oneeffect/internal/message"
 	"oneeffect/internal/tasks/queues"
 )
 
@@ -27,6 +28,9 @@ const (
 	minCountTTL, maxCountTTL = 5 * time.Second, 5 * time.Minute
 	// maxJudgedTTL is the limit for the searches whose issues need a person only after patience.
 	maxJudgedTTL = 2 * time.Minute
+	// A page of all sources accepts a reading for this long per source, up to maxJudgedTTL. So more sources do not
+	// make it send more requests a second.
+	ttlPerSource = time.Second
 	// A survey that has read more than manyClaims is shared for at least a minute.
 	manyClaims = 100
 )
@@ -96,16 +100,21 @@ func (b *Board) Invalidate() {
 	}
 }
 
-// sharedReading returns the latest reading of a figure. If that is outdated, it starts another.
-func (b *Board) sharedReading(source *queues.Source, f figure) *reading {
+// sharedReading returns the latest reading of a figure. If that is outdated, it starts another. For this caller, no
+// reading expires before it is as old as minTTL.
+func (b *Board) sharedReading(source *queues.Source, f figure, minTTL time.Duration) *reading {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	key, previous := countKey{source.Name(), f}, datedCount{count: count{More: true, Pending: true}}
 	if last := b.readings[key]; last != nil {
-		if !isClosed(last.finished) || !last.outdated && time.Now().Before(last.result.expires) {
+		if !isClosed(last.finished) {
 			return last
 		}
 		previous = last.result
+		previous.expires = message.Latest(previous.expires, previous.at.Add(minTTL))
+		if !last.outdated && time.Now().Before(previous.expires) {
+			return last
+		}
 	}
 	r := &reading{started: time.Now(), previous: previous, finished: make(chan struct{})}
 	b.readings[key] = r
@@ -156,10 +165,10 @@ func (b *Board) HasLost(source *queues.Source, c *claim.Claim) bool {
 type readings map[figure]*reading
 
 // start starts to read those of the figures that are outdated.
-func (b *Board) start(source *queues.Source, wanted []figure) readings {
+func (b *Board) start(source *queues.Source, wanted []figure, minTTL time.Duration) readings {
 	all := readings{}
 	for _, f := range wanted {
-		all[f] = b.sharedReading(source, f)
+		all[f] = b.sharedReading(source, f, minTTL)
 	}
 	return all
 }
@@ -219,7 +228,7 @@ func Examine(ctx context.Context, source *queues.Source, taskQueue bool) (all Ch
 	conditions := slices.DeleteFunc(slices.Clone(Conditions), func(c Condition) bool { return taskQueue && c.figure != figureStates })
 	started := readings{}
 	for _, c := range conditions {
-		started[c.figure] = b.sharedReading(source, c.figure)
+		started[c.figure] = b.sharedReading(source, c.figure, 0)
 	}
 	found := started.await(ctx, Patient)
 	for _, c := range conditions {

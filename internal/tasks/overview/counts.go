@@ -62,10 +62,10 @@ type Counts struct {
 // Counts starts to read the outdated figures, and returns the latest ones after at most Quick.
 func (b *Board) Counts(ctx context.Context, sources []*queues.Source) Counts {
 	all := Counts{At: time.Now()}
-	started := make([]readings, len(sources))
+	started, minTTL := make([]readings, len(sources)), min(time.Duration(len(sources))*ttlPerSource, maxJudgedTTL)
 	for i, source := range sources {
 		if source.Err == nil {
-			started[i] = b.start(source, append(judged(), figureBacklog, figureWaiting))
+			started[i] = b.start(source, append(judged(), figureBacklog, figureWaiting), minTTL)
 		}
 	}
 	for i, source := range sources {

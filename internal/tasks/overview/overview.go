@@ -74,7 +74,7 @@ func ParsePeriod(name string) (time.Duration, error) {
 func (b *Board) Read(ctx context.Context, source *queues.Source, period, wait time.Duration) (o Overview) {
 	// The causes include the number of dead letters, so the queues are peeked at only once.
 	wanted := slices.DeleteFunc(judged(), func(f figure) bool { return f == figureDeadLetters })
-	found := b.start(source, append(wanted, figureCauses, figureBacklog, figureWaiting, figureDormant, figureEndings)).await(ctx, wait)
+	found := b.start(source, append(wanted, figureCauses, figureBacklog, figureWaiting, figureDormant, figureEndings), 0).await(ctx, wait)
 	counts := found.counts
 	counts[figureDeadLetters] = counts[figureCauses]
 	checks := found.checks(source)

@@ -13,6 +13,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/decode/decoder"
+	"oneeffect/internal/wiring/consolesvc"
 )
 
 // putLost stores the claim of a task whose retry message does not exist.
@@ -83,6 +84,36 @@ func TestSources_ViewersShareOneLimitedReading(t *testing.T) {
 			t.Errorf("%d queries for five viewers after an action, want %d", got, one)
 		}
 	})
+}
+
+// An open first page queries no more often with many sources, and a source's own page stays as current as with few.
+func TestSources_ReloadsCostNoMoreWithManySources(t *testing.T) {
+	queries := func(sources int, path string) (n int) {
+		withConsole(t, func(c *console) {
+			for i := range sources - 1 { // the queries do not need these queues to exist
+				c.queues.Given = append(c.queues.Given, consolesvc.Given{Source: decoder.Source{Queue: fmt.Sprint("q", i)}})
+			}
+			time.Sleep(time.Minute)
+			c.request("/sources", nil)
+			time.Sleep(10 * time.Second)
+			from := c.Hub.Last()
+			for range 8 {
+				c.request(path, nil)
+				time.Sleep(10 * time.Second)
+			}
+			for _, e := range c.Hub.Events(from) {
+				if e.Operation == "query" && e.Client == "console" {
+					n++
+				}
+			}
+		})
+		return n
+	}
+	for _, path := range []string{"/sources", "/sources/overview?source=orders"} {
+		if few, many := queries(10, path), queries(40, path); few == 0 || many < few*3/4 || many > few*3/2 {
+			t.Errorf("%s: %d queries with 10 sources, and %d with 40", path, few, many)
+		}
+	}
 }
 
 func TestSource_ShowsWhatNeedsAPersonFirst(t *testing.T) {
