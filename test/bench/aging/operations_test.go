@@ -72,8 +72,8 @@ func measureDeployment(s *operatedSite, scale int) {
 	s.measure("a worker's start", &s.workers, func() { stop = s.start("q0", types, oneeffect.WithVersion("2"), oneeffect.Previous()) })
 	time.Sleep(20 * time.Minute)
 	s.taskctl("doctor", "doctor --queue q0", "keep it")
-	s.taskctl("list of waits", "list --queue q0 --signal approve", "approve")
-	s.page("list of waits", "/sources/tasks?source=q0&signal=approve", "approve")
+	s.taskctl("list of waits", "list --queue q0 --signal approve", "q0.1")
+	s.page("list of waits", "/sources/tasks?source=q0&signal=approve", "wait4")
 	s.page("overview", "/sources/overview?source=q0", "approve")
 	s.taskctl("accept --same-keys", "accept --queue q0 --key .messageId|tostring --same-keys --reason r", "accepted")
 	stop()
@@ -107,7 +107,9 @@ func measureSources(s *operatedSite, scale int) {
 	for i := range 3 * scale {
 		queue := fmt.Sprint("q", i)
 		s.start(queue, 10)
-		s.send(queue, "wait", 300, func(i int) (string, job) { return fmt.Sprint(queue, ".", i/30), job{Do: []string{"approve", "72h"}[i%2]} })
+		s.send(queue, "wait", 300, func(i int) (string, job) {
+			return fmt.Sprint(queue, ".", i/30), job{Do: []string{"approve", "72h"}[i%2]}
+		})
 	}
 	time.Sleep(15 * time.Minute)
 	s.view("/sources", func(v *viewer) {
@@ -127,7 +129,7 @@ func (s *operatedSite) stall(keys, each int) {
 	s.start("q0", 0)
 	s.send("q0", "head", keys, func(i int) (string, job) { return "change", job{fmt.Sprint(i), "stall"} })
 	s.send("q0", "waiter", keys*each, func(i int) (string, job) { return "change", job{Account: fmt.Sprint(i % keys)} })
-	time.Sleep(7 * time.Minute)
+	time.Sleep(15 * time.Minute) // a stuck line needs a person after twelve
 }
 
 func measureWaiter(s *operatedSite, scale int) {
@@ -142,8 +144,8 @@ func measureWaiter(s *operatedSite, scale int) {
 func measureStuckLines(s *operatedSite, scale int) {
 	s.size = fmt.Sprint(30*scale, " stuck lines")
 	s.stall(30*scale, 3)
-	s.taskctl("doctor", "doctor --queue q0", "head")
-	s.page("overview", "/sources/overview?source=q0", "head")
+	s.taskctl("doctor", "doctor --queue q0", "has not moved")
+	s.page("overview", "/sources/overview?source=q0", "has not moved")
 }
 
 func measureReplay(s *operatedSite, scale int) {
