@@ -138,7 +138,7 @@ func TestOrdered_SkipsTasksThatHaveEnded(t *testing.T) {
 	})
 }
 
-// A message that leaves the source without a claim holds up nothing (exclusive/O6).
+// A message that leaves the source without a claim holds up nothing (exclusive/O2, O6).
 func TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken(t *testing.T) {
 	inMarket(t, false, func(m *market) {
 		m.burst(1, 0, 2)
