@@ -4,7 +4,7 @@
 #   docker build --target worker --build-arg VERSION=v0.1.0 --tag oneeffect/worker .
 #
 # The build cross-compiles, so other architectures need no emulation.
-FROM --platform=$BUILDPLATFORM golang:1.26.8-bookworm AS build
+FROM --platform=$BUILDPLATFORM golang:1.27.5-bookworm AS build
 ARG TARGETOS
 ARG TARGETARCH
 WORKDIR /src

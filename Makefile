@@ -10,7 +10,7 @@ ifdef KILLS
 export KILLS
 endif
 
-GOLANGCI_LINT_VERSION := v2.15.0
+GOLANGCI_LINT_VERSION := v2.16.0
 
 # The concurrent code of the services and the library. The gate runs its tests with the race detector, and make check-all runs the others.
 CONCURRENT := . ./client ./outbox ./internal/core/... ./internal/azure/... ./internal/fleet/... ./internal/call/httpcall ./internal/call/yamlhandler ./internal/orchestrator/... \

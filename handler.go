@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"reflect"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"

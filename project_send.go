@@ -1,10 +1,10 @@
 package oneeffect
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/azure/outgoing"
 	"oneeffect/internal/core/receipt"

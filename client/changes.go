@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json/v2"
 	"io"
 	"iter"
 	"mime"
@@ -9,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/tmaxmax/go-sse"
 
 	"oneeffect/internal/core/backoff"

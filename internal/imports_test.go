@@ -120,7 +120,6 @@ var libraries = []struct {
 	{"go.opentelemetry.io/otel", []string{".", "outbox", "sqltx", "internal", "test/harness", "test/bench"}, "the client, the examples and the emulators are not traced"},
 	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"internal/ui/api", "internal/core/projector", "internal/wiring", "!internal/wiring/inventory", "internal/call", "test/harness"}, "only packages that serve or send HTTP instrument it"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"test/fixture/apitest", "test/evidence"}, "no product package validates JSON against a schema"},
-	{"github.com/go-json-experiment/json", []string{".", "client", "oneeffecttest", "cmd", "internal", "emulator", "test"}, "this package does not handle JSON"},
 	{"go.yaml.in/yaml/v4", []string{"internal/taskctl/cli", "internal/call/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/text", []string{"internal/message", "internal/call", "internal/ui/api", "internal/decode/content", "emulator/servicebus", "internal/taskctl/cli", "internal/taskctl/command", "internal/taskctl/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
 	{"golang.org/x/sync", []string{"internal", "cmd", "examples", "oneeffecttest", "test/harness", "test/bench"}, "this package starts no groups of goroutines"},

@@ -2,10 +2,9 @@ package oneeffecttest
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/decode/decoder"

@@ -2,14 +2,13 @@ package oneeffecttest
 
 import (
 	"context"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	jsonv2 "github.com/go-json-experiment/json"
 
 	"oneeffect"
 	"oneeffect/internal/core/journal"

@@ -1,11 +1,10 @@
 package oneeffecttest
 
 import (
+	jsonv2 "encoding/json/v2"
 	"slices"
 	"strings"
 	"time"
-
-	jsonv2 "github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/cron"
 	"oneeffect/internal/core/schedule"

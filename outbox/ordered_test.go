@@ -1,6 +1,7 @@
 package outbox_test
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/control"
 	"oneeffect/outbox"

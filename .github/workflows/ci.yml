@@ -34,5 +34,5 @@ jobs:
           fetch-depth: 0 # make compat builds the last release, and the gate compares with the base
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       - run: .ci/run

@@ -31,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       - run: docker compose -f emulator/compose.yaml up --detach
       - name: Wait for the emulators
         run: |

@@ -20,7 +20,7 @@ jobs:
           fetch-depth: 0 # make compat builds the releases
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       # make k8s-check installs Kubernetes with micromamba.
       - uses: mamba-org/setup-micromamba@v3
         with:
@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       # Not part of make check, because the vulnerability database is online.
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
@@ -58,5 +58,5 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       - run: make test-latest

@@ -35,7 +35,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
       - name: archives
         env:
           VERSION: ${{ github.ref_name }}

@@ -3,15 +3,14 @@ package control
 import (
 	"cmp"
 	"encoding"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // decode strictly decodes one JSON object into a struct. It rejects unknown or duplicate fields, wrong

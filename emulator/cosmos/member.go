@@ -2,9 +2,8 @@ package cosmos
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // stored is an item's JSON as written by appendValue: valid, without whitespace and without duplicate names.

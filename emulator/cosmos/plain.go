@@ -1,11 +1,10 @@
 package cosmos
 
 import (
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // plain is a fast JSON parser for typical input. It avoids allocations by returning strings without escapes

@@ -1,6 +1,6 @@
 package servicebus
 
-import "github.com/go-json-experiment/json"
+import "encoding/json/v2"
 
 // databases reads the Cosmos section of the configuration file.
 func (w *walk) databases(section node) map[string][]string {

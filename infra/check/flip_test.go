@@ -209,7 +209,7 @@ func emulatorFlips() []flip {
 
 func otherFlips() []flip {
 	all := []flip{
-		{"Dockerfile", "", "golang:1.26.8", "golang:1.26.7"}, {".github/workflows/ci.yml", "", `go-version: "1.26.8"`, `go-version: "1.26.7"`}, {"Dockerfile", "", "process.version", "process.release"},
+		{"Dockerfile", "", "golang:1.27.5", "golang:1.27.4"}, {".github/workflows/ci.yml", "", `go-version: "1.27.5"`, `go-version: "1.27.4"`}, {"Dockerfile", "", "process.version", "process.release"},
 		{"Dockerfile", "", "./cmd/projector", "./cmd/project"}, {"Dockerfile", "", "--from=build ", "--from=builder "},
 		{azure + "kustomization.yaml", "", "fieldPath: data.ONEEFFECT_SERVICEBUS_NAME", "fieldPath: data.ONEEFFECT_SERVICEBUS_HOST"},
 		{azure + "kustomization.yaml", "", "fieldPath: data.ONEEFFECT_SCALER_CLIENT_ID", "fieldPath: data.ONEEFFECT_WORKER_CLIENT_ID"}, {azure + "scaling.yaml", "authenticationRef:", "name: scaler", "name: scaled"},

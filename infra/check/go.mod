@@ -1,6 +1,6 @@
 module oneeffect/infra/check
 
-go 1.26.8
+go 1.27.5
 
 require (
 	github.com/compose-spec/compose-go/v2 v2.9.1

@@ -2,9 +2,8 @@ package message
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The canonical form of a JSON text follows RFC 8785, except for large integers. Invalid JSON has no canonical form.

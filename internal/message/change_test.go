@@ -1,13 +1,12 @@
 package message_test
 
 import (
+	"encoding/json/jsontext"
 	"reflect"
 	"strings"
 	"testing"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // An invalid or ambiguous body is rejected with its cause (message/M1, M3), and unknown fields are preserved (M2).

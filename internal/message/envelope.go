@@ -1,12 +1,11 @@
 package message
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ContentType is the content type of task and event messages (CloudEvents 1.0, JSON format §3).

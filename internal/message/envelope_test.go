@@ -1,11 +1,10 @@
 package message
 
 import (
+	"encoding/json/jsontext"
 	"reflect"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // FuzzOpenAs checks that openAs is equivalent to OpenEvent followed by openData: both must accept the same bodies, and

@@ -1,13 +1,12 @@
 package message_test
 
 import (
+	"encoding/json/jsontext"
 	"reflect"
 	"testing"
 	"time"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestParseEvent_ReadsAllFields(t *testing.T) {

@@ -3,6 +3,7 @@ package message_test
 import (
 	"bytes"
 	stdjson "encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"reflect"
 	"testing"
@@ -10,8 +11,6 @@ import (
 	"unicode/utf16"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // FuzzCanonical checks Canonical against the standard library's independent decoder: a text

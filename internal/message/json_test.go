@@ -2,14 +2,13 @@ package message_test
 
 import (
 	"encoding/hex"
+	"encoding/json/jsontext"
 	"math"
 	"strconv"
 	"strings"
 	"testing"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestCanonical_MatchesRFC8785Examples(t *testing.T) {

@@ -2,6 +2,7 @@ package message_test
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -9,8 +10,6 @@ import (
 	"testing"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A number within the float64 range keeps all its digits (message/M3).

@@ -1,11 +1,10 @@
 package message
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // TaskLifetime is how long a task may run after it became due.

@@ -1,6 +1,8 @@
 package message_test
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"maps"
 	"reflect"
@@ -11,9 +13,6 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // members holds the fields of a JSON object. A field whose value is "" is omitted.

@@ -3,6 +3,7 @@ package orchestrator_test
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"net/http"
 	"strings"
@@ -17,8 +18,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A dead letter prompts a read of the claim, whose state decides what happens to a running execution

@@ -2,10 +2,9 @@ package orchestrator
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"log/slog"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"

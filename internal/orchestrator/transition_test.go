@@ -1,6 +1,7 @@
 package orchestrator_test
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"reflect"
 	"testing"
@@ -13,8 +14,6 @@ import (
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // effect is the settlement of an event and the execution's state afterwards.

@@ -1,11 +1,10 @@
 package tasks
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"

@@ -1,13 +1,12 @@
 package tasks
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"

@@ -3,9 +3,8 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"

@@ -2,11 +2,10 @@ package tasks
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"

@@ -2,12 +2,11 @@ package contract
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"

@@ -1,6 +1,7 @@
 package drill_test
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -17,8 +18,6 @@ import (
 	"oneeffect/test/evidence"
 	"oneeffect/test/evidence/probe"
 	"oneeffect/test/fixture"
-
-	"github.com/go-json-experiment/json"
 )
 
 type result struct {

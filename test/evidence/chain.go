@@ -3,11 +3,10 @@ package evidence
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json/v2"
 	"fmt"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
 )
 
 // seal sets r.Hash and returns the record's line: its canonical JSON, including the hash.

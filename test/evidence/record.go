@@ -1,13 +1,12 @@
 package evidence
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
 	"time"
 
 	"oneeffect/internal/core/receipt"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Version identifies the record format.

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	_ "embed"
+	"encoding/json/v2"
 	"fmt"
 	"sync"
 
 	"oneeffect/internal/message"
 
-	"github.com/go-json-experiment/json"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 

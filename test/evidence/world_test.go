@@ -1,13 +1,12 @@
 package evidence
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 )
 
 // about returns an About with placeholder values.

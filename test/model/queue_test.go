@@ -1,13 +1,12 @@
 package model
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"

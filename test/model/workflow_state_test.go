@@ -2,12 +2,11 @@ package model
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"

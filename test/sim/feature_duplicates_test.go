@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,8 +11,6 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The kinds of duplicate or invalid message that the simulation sends, as another program might.

@@ -1,6 +1,6 @@
 module oneeffect/infra/collector/build
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/exporter/azuremonitorexporter v0.161.0

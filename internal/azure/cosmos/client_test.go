@@ -2,6 +2,7 @@ package cosmos_test
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +17,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/azure/cosmos"

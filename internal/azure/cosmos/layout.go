@@ -2,13 +2,12 @@ package cosmos
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // layout converts a projection's state documents (items) and receipts to and from their stored JSON.

@@ -1,6 +1,7 @@
 package cosmos_test
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"net/http"
 	"strings"
@@ -15,7 +16,6 @@ import (
 	"oneeffect/internal/wiring/inventory"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 const soldKey = "inventory:sku-42:reservation:R-1001"

@@ -2,11 +2,10 @@ package cosmos
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"strconv"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"

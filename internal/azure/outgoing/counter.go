@@ -2,11 +2,11 @@ package outgoing
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 )
 
 const counterID = IDPrefix + "counter"

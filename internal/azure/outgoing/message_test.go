@@ -2,12 +2,12 @@ package outgoing
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"math"
 	"strings"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/go-json-experiment/json"
 )
 
 func TestEncode_AcceptsOnlyQueueAndTopicNames(t *testing.T) {

@@ -2,6 +2,7 @@ package outgoing
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 	"go.opentelemetry.io/otel/metric"
 
 	"oneeffect/internal/core/backoff"

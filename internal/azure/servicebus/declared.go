@@ -1,12 +1,12 @@
 package servicebus
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/tidwall/jsonc"
 
 	"oneeffect/internal/message"

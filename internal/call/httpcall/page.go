@@ -2,14 +2,13 @@ package httpcall
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"io"
 	"mime"
 	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/handler"
 )

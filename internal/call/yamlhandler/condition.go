@@ -2,13 +2,12 @@ package yamlhandler
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/decode/jq"
 )

@@ -1,12 +1,12 @@
 package yamlhandler
 
 import (
+	"encoding/json/jsontext"
 	"mime"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v4"
 )
 

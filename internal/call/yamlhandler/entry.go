@@ -2,13 +2,13 @@ package yamlhandler
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v4"
 
 	"oneeffect/internal/core/handler"

@@ -1,11 +1,10 @@
 package yamlhandler
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/message"
 )

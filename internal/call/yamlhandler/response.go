@@ -3,12 +3,11 @@ package yamlhandler
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"

@@ -3,11 +3,10 @@ package yamlhandler
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/call/httpcall"
 	"oneeffect/internal/core/handler"

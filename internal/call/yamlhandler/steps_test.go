@@ -82,15 +82,15 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 // Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
 func TestSteps_ErrorsAreReportedWithTheirLines(t *testing.T) {
 	for text, want := range map[string]string{
-		"- type: t\n  steps: []\n":                                                                    "line 2: steps … at least one",
-		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list, not a number",
-		"- type: t\n  auth: none\n" + firstStep("a", true):                                            "line 2: auth belongs in each step",
-		"- type: t\n" + firstStep("a/b", true):                                                        "line 3: step contains '/'",
-		"- type: t\n" + firstStep("", true):                                                           "line 3: step is missing",
-		"- type: t\n" + firstStep("a", true) + nextStep("a", true):                                    "line 3: step a is declared twice",
-		"- type: t\n  retry: {attempts: 3}\n" + firstStep("a", false):                                 "line 2: retry … honoured: true",
-		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name applies only to steps",
-		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: request.results applies only to steps",
+		"- type: t\n  steps: []\n":                                                                                               "line 2: steps … at least one",
+		"- type: t\n  steps: 7\n":                                                                                                "line 2: steps must be a list, not a number",
+		"- type: t\n  auth: none\n" + firstStep("a", true):                                                                       "line 2: auth belongs in each step",
+		"- type: t\n" + firstStep("a/b", true):                                                                                   "line 3: step contains '/'",
+		"- type: t\n" + firstStep("", true):                                                                                      "line 3: step is missing",
+		"- type: t\n" + firstStep("a", true) + nextStep("a", true):                                                               "line 3: step a is declared twice",
+		"- type: t\n  retry: {attempts: 3}\n" + firstStep("a", false):                                                            "line 2: retry … honoured: true",
+		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":                                "line 2: name applies only to steps",
+		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n":                            "line 2: request.results applies only to steps",
 		"- type: t\n  steps:\n  - name: a\n    request: {url: \"http://h\", results: true}\n    idempotency: {honoured: true}\n": "line 4: … results … first step",
 	} {
 		_, err := ReadHandlers(strings.NewReader(text), env())

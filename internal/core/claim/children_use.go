@@ -2,9 +2,8 @@ package claim
 
 import (
 	"context"
+	"encoding/json/v2"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"

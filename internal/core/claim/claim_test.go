@@ -2,6 +2,8 @@ package claim_test
 
 import (
 	"crypto/sha256"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,9 +14,6 @@ import (
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestDocument_HasTheStoredFields(t *testing.T) {

@@ -2,10 +2,9 @@ package claim
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"maps"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Document is a [Claim] with the few values that are stored in another form than they are used. A new field belongs in

@@ -1,11 +1,10 @@
 package claim
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/journal"
 )

@@ -2,11 +2,10 @@ package claim
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // On an existing queue, a repair is only a message, and a copy of the old dead letter may reach a worker before it.

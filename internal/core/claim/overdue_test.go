@@ -1,11 +1,10 @@
 package claim
 
 import (
+	"encoding/json/v2"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/typestate"

@@ -3,11 +3,10 @@ package claim
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"

@@ -1,9 +1,8 @@
 package claim
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"

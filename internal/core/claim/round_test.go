@@ -1,12 +1,11 @@
 package claim_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"

@@ -1,12 +1,11 @@
 package claim
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/journal"
 )

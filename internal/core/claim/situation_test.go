@@ -1,14 +1,13 @@
 package claim_test
 
 import (
+	"encoding/json/jsontext"
 	"flag"
 	"time"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 var policy = claim.Policy{

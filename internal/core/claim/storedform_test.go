@@ -1,11 +1,10 @@
 package claim
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/core/handler"

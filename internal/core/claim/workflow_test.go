@@ -1,13 +1,12 @@
 package claim_test
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"

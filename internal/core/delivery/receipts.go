@@ -1,6 +1,6 @@
 package delivery
 
-import "github.com/go-json-experiment/json"
+import "encoding/json/v2"
 
 // ReceiptRef identifies the receipt that an event would have had, if its projection had not rejected it. A
 // duplicate of the event may still create that receipt.

@@ -1,12 +1,11 @@
 package execution
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/core/wire"

@@ -1,6 +1,8 @@
 package execution_test
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"reflect"
 	"strings"
 	"testing"
@@ -8,9 +10,6 @@ import (
 
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestNew_StartsFirstRun(t *testing.T) {

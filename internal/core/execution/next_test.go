@@ -1,6 +1,7 @@
 package execution_test
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -14,8 +15,6 @@ import (
 
 	"oneeffect/internal/core/execution"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 var (

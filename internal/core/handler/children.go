@@ -1,10 +1,9 @@
 package handler
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/message"
 )

@@ -1,11 +1,10 @@
 package handler
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"time"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/message"
 )

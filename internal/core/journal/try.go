@@ -1,10 +1,9 @@
 package journal
 
 import (
+	"encoding/json/v2"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Try is the outcome of a TryStep. Its entry is that of an applied step, with the outcome as the value, because release

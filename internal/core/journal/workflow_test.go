@@ -1,14 +1,13 @@
 package journal
 
 import (
+	"encoding/json/v2"
 	"math/rand/v2"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/message"

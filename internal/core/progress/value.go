@@ -3,9 +3,8 @@ package progress
 import (
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // MaxValue limits a value, in bytes of JSON.

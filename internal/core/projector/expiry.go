@@ -1,13 +1,12 @@
 package projector
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // untilExpiry wraps a projection's state update, so that it rejects the event once the message has expired. An expired

@@ -2,6 +2,7 @@ package projector
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +13,6 @@ import (
 	"oneeffect/internal/core/observe"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Webhooks applies the changes that other systems send over HTTP.

@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json/v2"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -16,8 +17,6 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/projector"
-
-	"github.com/go-json-experiment/json"
 )
 
 // attempt is one webhook request.

@@ -2,6 +2,7 @@ package receipt_test
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,8 +14,6 @@ import (
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Three events are duplicated, replayed and repaired at random. A repair may give an event the entity and key of

@@ -1,6 +1,7 @@
 package receipt_test
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,8 +10,6 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/internal/wiring/inventory"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // reservation returns an event that reserves 3 of sku-42.

@@ -2,6 +2,7 @@ package receipt_test
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strconv"
@@ -11,8 +12,6 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/wiring/inventory"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // add returns an unversioned event that adds amount to the stock. The event is rejected if the total would be

@@ -3,13 +3,12 @@ package receipt
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Effect applies an event to an entity's state, and returns the next state. state is nil if the entity has no item.

@@ -1,6 +1,7 @@
 package receipt_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,7 +16,6 @@ import (
 	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 )
 
 const (

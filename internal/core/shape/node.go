@@ -1,10 +1,9 @@
 package shape
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Node is one element in the tree that describes an expected JSON value. The zero Node stands for any value.

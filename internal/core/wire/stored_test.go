@@ -1,11 +1,10 @@
 package wire
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Clients read these JSON texts, and the registry stores that of WorkerProjection, so they must not change.

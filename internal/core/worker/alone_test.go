@@ -2,10 +2,9 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/delivery"

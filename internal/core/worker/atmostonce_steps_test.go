@@ -2,11 +2,10 @@ package worker
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/handler"

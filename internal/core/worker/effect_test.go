@@ -2,14 +2,13 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"log/slog"
 	"reflect"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -17,8 +18,6 @@ import (
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // env is the test fixture: a worker with the real claim store and a scripted handler. It records the published events.

@@ -2,11 +2,10 @@ package worker_test
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"net/http"
 	"strings"
@@ -14,8 +15,6 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // After a failed publish, the next delivery publishes the event from the claim.

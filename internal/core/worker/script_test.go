@@ -2,9 +2,8 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,8 +16,6 @@ import (
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // steps declares the handler's steps. Those whose names begin with "-" are non-idempotent.

@@ -2,10 +2,9 @@ package worker
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/journal"
 )

@@ -5,6 +5,8 @@ import (
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"encoding/xml"
 	"errors"
 	"math"
@@ -14,8 +16,6 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/encoding"
 
 	"oneeffect/internal/decode/amqpvalue"

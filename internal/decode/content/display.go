@@ -2,11 +2,10 @@ package content
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxIndentDepth is the deepest nesting that is indented. Without a limit, the output would grow with the square

@@ -2,10 +2,9 @@ package content
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestIndentJSON_StopsIndentingADeepValue(t *testing.T) {

@@ -1,13 +1,12 @@
 package content
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
 	"time"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/decode/amqpvalue"
 	"oneeffect/internal/decode/jq"

@@ -3,12 +3,11 @@ package decoder
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/decode/content"

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/base64"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"io"
 	"log/slog"
 	"slices"
@@ -11,15 +13,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/worker"
 	"oneeffect/internal/decode/former"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
 )
 
 const latin1JSON = "application/json; charset=iso-8859-1"

@@ -2,6 +2,7 @@ package decoder
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"log/slog"
@@ -18,7 +19,6 @@ import (
 	"oneeffect/internal/message"
 
 	"github.com/Azure/go-amqp"
-	"github.com/go-json-experiment/json"
 )
 
 type properties = map[string]any

@@ -2,6 +2,8 @@ package decoder
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"mime"
@@ -11,9 +13,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/decode/content"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Message formats.

@@ -3,12 +3,11 @@ package decoder
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/receipt"

@@ -1,6 +1,7 @@
 package decoder
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"regexp"
@@ -10,8 +11,6 @@ import (
 
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // MaxState limits a projection's state, in bytes of JSON.

@@ -2,14 +2,13 @@ package decoder
 
 import (
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/worker"

@@ -2,9 +2,8 @@ package decoder
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/receipt"

@@ -3,11 +3,10 @@ package former
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"log/slog"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/worker"

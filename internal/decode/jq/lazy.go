@@ -4,8 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // These types hold inputs of jq expressions that are not decoded yet: lazyJSON for valid JSON, and lazyText for

@@ -1,10 +1,9 @@
 package registry
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Every field of Setup and Build, including any added later, must appear in the worker's row of the report.

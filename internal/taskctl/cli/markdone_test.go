@@ -2,14 +2,13 @@ package cli
 
 import (
 	"context"
+	"encoding/json/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/fleet/registry"

@@ -3,10 +3,10 @@ package cli
 import (
 	"cmp"
 	"crypto/rand"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
 	"oneeffect/internal/azure/servicebus"

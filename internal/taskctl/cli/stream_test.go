@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,9 +16,6 @@ import (
 	"oneeffect/internal/taskctl/command"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/support/prose"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func TestDeadLetters_FollowEveryPage(t *testing.T) {

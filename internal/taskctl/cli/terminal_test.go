@@ -4,6 +4,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -21,7 +22,6 @@ import (
 	"oneeffect/internal/tasks/deadletter"
 	"oneeffect/test/support/prose"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 )
 

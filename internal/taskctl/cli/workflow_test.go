@@ -1,12 +1,11 @@
 package cli
 
 import (
+	"encoding/json/v2"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/execution"

@@ -2,13 +2,12 @@ package command
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 
 	"oneeffect/internal/decode/content"
 	"oneeffect/internal/wiring/process"
-
-	"github.com/go-json-experiment/json"
 )
 
 // ANSI colour codes.

@@ -3,14 +3,13 @@ package taskfile
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"oneeffect/client"
-
-	"github.com/go-json-experiment/json"
 )
 
 // sheet is a table whose columns are known. Every value in a row's payload is a JSON string, so that values such as the

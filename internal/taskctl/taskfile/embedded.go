@@ -2,12 +2,11 @@ package taskfile
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A JSON document may have other text above it, such as a comment or a tool's warning. The file then looks like CSV or

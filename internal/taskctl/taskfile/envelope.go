@@ -2,12 +2,11 @@ package taskfile
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxNesting limits how deep inside an object a list is searched for.

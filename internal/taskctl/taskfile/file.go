@@ -12,14 +12,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 
 	"oneeffect/client"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 const (

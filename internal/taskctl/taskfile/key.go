@@ -1,12 +1,11 @@
 package taskfile
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // roundedNumber matches a long number that a spreadsheet has rounded, such as 1.23457E+15.

@@ -2,13 +2,12 @@ package taskfile
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // wrapper describes a JSON object of the form {"value":[…]}, in which Azure APIs return a list.

@@ -2,6 +2,8 @@ package deadletter
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"regexp"
@@ -12,9 +14,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Filter selects dead letters. All given fields must match.

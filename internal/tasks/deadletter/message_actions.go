@@ -3,6 +3,7 @@ package deadletter
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,8 +14,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
 )
 
 // ReplayOptions are an operator's input to the replay of a Message.

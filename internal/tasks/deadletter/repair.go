@@ -2,13 +2,12 @@ package deadletter
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"

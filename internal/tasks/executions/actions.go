@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/concurrency"
 	"oneeffect/internal/core/wire"

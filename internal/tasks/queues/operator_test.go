@@ -3,6 +3,7 @@ package queues_test
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,7 +15,6 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"

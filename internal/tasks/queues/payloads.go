@@ -3,9 +3,8 @@ package queues
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json/jsontext"
 	"fmt"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"

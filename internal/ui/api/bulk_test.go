@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,8 +10,6 @@ import (
 	"time"
 
 	"oneeffect/test/fixture/apitest"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/core/delivery"

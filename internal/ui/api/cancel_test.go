@@ -1,14 +1,13 @@
 package api_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/claim"

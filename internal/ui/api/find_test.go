@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -8,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/core/delivery"

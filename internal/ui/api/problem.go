@@ -3,11 +3,10 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"log/slog"
 	"net/http"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/wire"

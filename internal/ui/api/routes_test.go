@@ -1,14 +1,13 @@
 package api_test
 
 import (
+	"encoding/json/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/control"
 	"oneeffect/test/fixture/apitest"

@@ -2,10 +2,9 @@ package api
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"net/http"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/message"

@@ -2,9 +2,8 @@ package dashboard
 
 import (
 	"encoding/hex"
+	"encoding/json/jsontext"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/decode/content"

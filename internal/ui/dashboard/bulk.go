@@ -3,13 +3,12 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/tasks"

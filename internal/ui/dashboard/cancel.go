@@ -1,12 +1,11 @@
 package dashboard
 
 import (
+	"encoding/json/v2"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/tasks"

@@ -2,12 +2,11 @@ package dashboard
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/schedule"
 	"oneeffect/internal/tasks"

@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"encoding/json/jsontext"
 	"html"
 	"net/http"
 	"net/http/httptest"
@@ -17,8 +18,6 @@ import (
 	"oneeffect/internal/ui/api"
 	"oneeffect/internal/ui/dashboard"
 	"oneeffect/test/fixture/apitest"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // testDashboard is a dashboard in front of an orchestrator's API.

@@ -3,11 +3,10 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"net/http"
 	"net/url"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/fleet/registry"

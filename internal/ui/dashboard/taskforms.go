@@ -3,14 +3,13 @@ package dashboard
 import (
 	"cmp"
 	"crypto/rand"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/core/shape"
 	"oneeffect/internal/core/wire"

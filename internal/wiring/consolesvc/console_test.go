@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"html"
@@ -33,8 +34,6 @@ import (
 	"oneeffect/internal/wiring/workersvc"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // carrier is a non-idempotent handler that fails until a test sets the field fixed. A payload that contains "lost" has

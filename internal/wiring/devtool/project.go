@@ -2,6 +2,7 @@ package devtool
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,8 +13,6 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // sampleType is the task type of the quickstart example.

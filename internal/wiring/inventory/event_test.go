@@ -2,6 +2,7 @@ package inventory_test
 
 import (
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"errors"
 	"maps"
 	"reflect"
@@ -12,8 +13,6 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/wiring/inventory"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 var (

@@ -11,6 +11,8 @@
 package inventory
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,9 +22,6 @@ import (
 	"oneeffect/internal/core/projector"
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Layout describes the inventory's documents.

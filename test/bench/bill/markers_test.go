@@ -3,13 +3,13 @@ package bill
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"flag"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/core/claim"
 	"oneeffect/internal/fleet/sweeper"

@@ -3,6 +3,7 @@ package probe
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +14,6 @@ import (
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/test/evidence"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Order tells a child process of the crash-window probe what to do.

@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,8 +14,6 @@ import (
 	"oneeffect/internal/message"
 	"oneeffect/internal/wiring/inventory"
 	"oneeffect/test/evidence"
-
-	"github.com/go-json-experiment/json"
 )
 
 // findings collects what a probe observes in one test case. The evidence.Record is built from these observations,

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"log/slog"
@@ -15,9 +17,6 @@ import (
 	"oneeffect/internal/core/receipt"
 	"oneeffect/internal/message"
 	"oneeffect/test/evidence"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The body size limit and the timeout of one webhook request.
