@@ -181,6 +181,37 @@ var exclusiveMutants = []mutant{
 		keysModelTest,
 	},
 	{
+		"O1", "the first of a line takes a key that is held", "core/exclusive/order.go",
+		`err != nil || !Free(key, holder)`, `err != nil`,
+		"../test/order.TestOrdered_KeepsTheOrderOfPostponedTasks",
+	},
+	{
+		"O3", "a task enters only itself", "core/exclusive/order.go",
+		`d.enterOriginals(originals)
+		if s, err`, `if s, err`,
+		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
+	},
+	{
+		"O5", "a task takes a free key although an earlier one waits", "core/exclusive/order.go",
+		`s.Blocker, err = k.clearFront(ctx, d, own, now)`, `_, err = k.clearFront(ctx, d, own, now)`,
+		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
+	},
+	{
+		"O7", "a resend waits behind its own original", "core/exclusive/order.go",
+		`case e.Task == own.Task:`, `case e.Position == own.Position:`,
+		"../test/order.TestOrdered_GivesAResendThePlaceOfItsOriginal",
+	},
+	{
+		"O8", "an empty peek accounts for all earlier messages", "core/exclusive/source.go",
+		`return errUnseen`, `s.cursor.Seq = d.Sequence; return nil`,
+		"../test/order.TestOrdered_KeepsTheOrderOfBursts",
+	},
+	{
+		"O10", "a waiter that has ended keeps its place", "core/exclusive/order.go",
+		`c.Status == claim.StatusInProgress && c.Exclusion.Key == key`, `c.Status != claim.StatusCompleted && c.Exclusion.Key == key`,
+		"../test/order.TestOrdered_SkipsTasksThatHaveEnded",
+	},
+	{
 		"O2", "a worker enters only the messages that it has received", "core/exclusive/source.go",
 		`s.note(p.page[0])`, `s.ahead[next] = nil`,
 		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",

@@ -326,6 +326,11 @@ var executionMutants = []mutant{
 		"../test/advice.TestSignals_LaterSignalRejectsTheStartOver",
 	},
 	{
+		"O16", "a replay overtakes later tasks with its ordered key", "tasks/deadletter/decision.go",
+		`m.LostPlace() && !o.OutOfOrder`, `false`,
+		"tasks/deadletter.TestCheckReplay_RefusesAnOrderedTaskThatHasLostItsPlace",
+	},
+	{
 		"O15", "a bulk replay runs a possible resend", "tasks/deadletter/scope.go",
 		`m.resend().Kind == ResendOrOther`, `false`,
 		"tasks/deadletter.TestResend_LimitsTheActions",

@@ -169,7 +169,7 @@ func TestTable_CoversEveryInvariant(t *testing.T) {
 			if dir := filepath.Dir(m.file); dir == "core/journal" || dir == "decode/former" { // these implement invariants of claim and worker
 				covered["core/claim "+id], covered["core/worker "+id] = true, true
 			}
-			if strings.HasPrefix(id, "X") { // several packages implement the invariants of exclusive
+			if strings.HasPrefix(id, "X") || strings.HasSuffix(m.pkg(), "test/order") { // several packages implement the invariants of exclusive
 				covered["core/exclusive "+id] = true
 			}
 		}

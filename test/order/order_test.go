@@ -47,7 +47,7 @@ func TestOrdered_KeepsTheOrderOfBursts(t *testing.T) {
 	}
 }
 
-// An original that is postponed keeps its place (exclusive/O4).
+// An original that is postponed keeps its place (exclusive/O1, O4).
 func TestOrdered_KeepsTheOrderOfPostponedTasks(t *testing.T) {
 	for name, hold := range map[string]func(*market) (end func()){
 		"pause": func(m *market) func() {
@@ -138,7 +138,7 @@ func TestOrdered_SkipsTasksThatHaveEnded(t *testing.T) {
 	})
 }
 
-// A message that leaves the source without a claim holds up nothing (exclusive/O2, O6).
+// A message that leaves the source without a claim holds up nothing (exclusive/O2, O3, O5, O6).
 func TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken(t *testing.T) {
 	inMarket(t, false, func(m *market) {
 		m.burst(1, 0, 2)
@@ -150,6 +150,21 @@ func TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken(t *testing.T) {
 		m.want(5*time.Second, 0)
 		m.Must(other.DeadLetterMessage(m.Context(), first[0], nil))
 		m.want(10*time.Second, 1, 1, 2)
+	})
+}
+
+// A resend that arrives while its original is locked elsewhere runs in that one's place (exclusive/O7).
+func TestOrdered_GivesAResendThePlaceOfItsOriginal(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		m.burst(1, 0, 2)
+		other, err := m.bus.NewReceiverForQueue("in", nil)
+		m.Must(err)
+		_, err = other.ReceiveMessages(m.Context(), 1, nil)
+		m.Must(err)
+		m.start(1)
+		m.want(3*time.Second, 0)
+		m.burst(1, 0, 0)
+		m.want(10*time.Second, 1, 0, 1, 2)
 	})
 }
 

@@ -81,7 +81,7 @@ func TestRun_StandaloneProbesWithoutARightAreNotChecked(t *testing.T) {
 				t.Errorf("unexpected verdicts: %+v", verdicts)
 			}
 		}
-		count(14, 17) // the Cosmos DB probes are not checked, because the container "preflight" is missing
+		count(15, 17) // the Cosmos DB probes are not checked, because the container "preflight" is missing
 		db, err := w.CosmosSDK("template").NewDatabase(cosmos.DefaultDatabase)
 		w.Must(err)
 		_, err = db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
@@ -89,7 +89,7 @@ func TestRun_StandaloneProbesWithoutARightAreNotChecked(t *testing.T) {
 		}, nil)
 		w.Must(err)
 		w.options.Broker.ConnectionString = strings.Replace(fixture.ConnectionString, "RootManageSharedAccessKey", "NoManage", 1)
-		count(17, 14)
+		count(17, 15)
 		w.options.Standalone = false
 		count(17, 0)
 	})
@@ -305,7 +305,7 @@ func TestRun_FailsProbesWhoseRequestsFail(t *testing.T) {
 	}{
 		"no right to manage": {func(w *world) {
 			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: http.StatusUnauthorized})
-		}, "existing queue", 14},
+		}, "existing queue", 15},
 		"a broker that takes no dead letters": {func(w *world) {
 			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "dead-letter"}, Do: "silence"})
 		}, "inconclusive:", 4},
@@ -375,13 +375,13 @@ func TestRun_PrefersItsOwnContainer(t *testing.T) {
 	})
 }
 
-// If Service Bus rejects peeks, only the two probes of peeking fail (preflight/F1).
+// If Service Bus rejects peeks, only the probes that peek fail (preflight/F1).
 func TestRun_RejectedPeeksFail(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		time.AfterFunc(time.Second, func() { // after the check that the queue is empty
 			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: http.StatusUnauthorized})
 		})
-		if got, want := fail(w.run()), []string{"dead-letter-peek", "peek", "scheduled-copy"}; !slices.Equal(got, want) {
+		if got, want := fail(w.run()), []string{"dead-letter-peek", "peek", "peek-current", "scheduled-copy"}; !slices.Equal(got, want) {
 			t.Errorf("%v fail, want %v", got, want)
 		}
 	})

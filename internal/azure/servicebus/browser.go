@@ -15,20 +15,23 @@ type Browser struct {
 	client  *Client
 	entity  string
 	sdk     *safesdk.Receiver
-	sharers func(ctx context.Context, credits int) int
+	sharers Sharers
 	spent   atomic.Int64 // the credits since the last call of sharers
 }
 
-// Browser returns a browser of a queue or of "topic/subscriptions/name". Before each peek, sharers gets the credits spent since
-// its last call, and returns how many processes share the namespace's budget for such peeks (exclusive/O9).
-func (c *Client) Browser(entity string, sharers func(ctx context.Context, credits int) int) (*Browser, error) {
+// Sharers returns how many processes share the namespace's budget for a Browser's peeks (exclusive/O9). It is called before
+// each, with the credits spent since its last call, and the most that this peek may spend.
+type Sharers func(ctx context.Context, spent, wanted int) int
+
+// Browser returns a browser of a queue or of "topic/subscriptions/name".
+func (c *Client) Browser(entity string, sharers Sharers) (*Browser, error) {
 	sdk, err := c.sdk.NewReceiver(entity, nil)
 	return &Browser{client: c, entity: entity, sdk: sdk, sharers: sharers}, safesdk.Translate("peek "+entity, err)
 }
 
 // Peek returns up to limit messages from a sequence number on, in any state. The budget may reduce that limit.
 func (b *Browser) Peek(ctx context.Context, from int64, limit int) (found []delivery.Waiting, err error) {
-	budget, sharers := &b.client.budgets.order, max(b.sharers(ctx, int(b.spent.Swap(0))), 1)
+	budget, sharers := &b.client.budgets.order, max(b.sharers(ctx, int(b.spent.Swap(0)), limit), 1)
 	size := max(budget.page(limit*sharers)/sharers, 1)
 	if err := budget.spend(ctx, size*sharers); err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func TestWait_OnlyTheFirstLooksForAHolderElsewhere(t *testing.T) {
 	inWaitingRoom(t, func(t *testing.T, r *waitingRoom) {
 		var ends []<-chan waitEnd
 		for age := range 20 { // each becomes the first in turn
-			ends = append(ends, r.wait(t.Context(), t, time.Duration(age)))
+			ends = append(ends, r.wait(t.Context(), t, time.Duration(age)*time.Millisecond)) // the resolution of Service Bus
 		}
 		before := r.Hub.Last()
 		time.Sleep(10 * time.Second)

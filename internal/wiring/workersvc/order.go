@@ -129,7 +129,7 @@ func (s *Service) confirmOrder(ctx context.Context) error {
 	return nil
 }
 
-// A worker counts the others again after it has spent some credits: few at first, so that the workers that start on one backlog
+// A worker counts the others again before it has spent some more credits: few at first, so that the workers that start on one backlog
 // soon know of each other, and more while the count stays the same. So light traffic costs few reads.
 const firstRecount, lastRecount = 20, 320
 
@@ -139,8 +139,8 @@ type peekSharers struct {
 	workers, period, spent atomic.Int64
 }
 
-func (p *peekSharers) count(ctx context.Context, credits int) int {
-	if workers := p.workers.Load(); workers > 0 && p.spent.Add(int64(credits)) < p.period.Load() {
+func (p *peekSharers) count(ctx context.Context, spent, wanted int) int {
+	if workers := p.workers.Load(); workers > 0 && p.spent.Add(int64(spent))+int64(wanted) < p.period.Load() {
 		return int(workers)
 	}
 	p.spent.Store(0)
