@@ -127,6 +127,9 @@ func (t *test) runProcess(ctx context.Context, count int, timeout time.Duration)
 // marker starts the lines that package testing itself prints under -test.v=test2json.
 const marker = "\x16"
 
+// errorMarkers removes the characters that enclose an error's text under that flag.
+var errorMarkers = strings.NewReplacer("\x0f", "", "\x0e", "")
+
 // record counts the runs in the output of one process. A run that started and neither passed nor was skipped has failed.
 func (t *test) record(out string) {
 	for _, text := range strings.Split(out, marker+"=== RUN   "+t.name+"\n")[1:] {
@@ -144,7 +147,7 @@ func (t *test) record(out string) {
 
 func (t *test) fail(text string) {
 	if t.failures == 0 {
-		t.firstFailure = excerpt(text)
+		t.firstFailure = excerpt(errorMarkers.Replace(text))
 	}
 	t.failures++
 }

@@ -126,7 +126,7 @@ func resetStreams(code byte, streams *atomic.Int32) func(*http.Server, *tls.Conn
 	}
 }
 
-// After these HTTP/2 stream errors, net/http resends a POST. The Transport must prevent that (httpcall/H1).
+// After a refused stream, net/http resends a POST. The Transport must resend after no HTTP/2 stream error (httpcall/H1).
 func TestTransport_DoesNotResendOnHTTP2(t *testing.T) {
 	for name, code := range map[string]byte{"PROTOCOL_ERROR": 1, "REFUSED_STREAM": 7} {
 		for _, body := range []string{"", "{}"} {
@@ -136,12 +136,14 @@ func TestTransport_DoesNotResendOnHTTP2(t *testing.T) {
 				server.EnableHTTP2 = true
 				server.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": resetStreams(code, &streams)}
 				server.StartTLS()
-				via, want := server.Client().Transport, int32(2) // unless this package's Transport prevents it, net/http resends the request
+				via, want := server.Client().Transport, int32(1)
 				if guarded {
-					via, want = New(via, Options{}), 1
+					via = New(via, Options{})
+				} else if name == "REFUSED_STREAM" {
+					want = 2
 				}
 				_, err := do(t.Context(), via, "POST", server.URL, body, "")
-				if streams.Load() != want || (err != nil) != guarded || unsent(err) {
+				if streams.Load() != want || (err != nil) != (want == 1) || unsent(err) {
 					t.Errorf("%s, body %q, guarded %t: %d requests, error %v", name, body, guarded, streams.Load(), err)
 				}
 				if status, err := do(t.Context(), via, "POST", server.URL, body, ""); status != 200 || streams.Load() != want+1 {

@@ -59,7 +59,7 @@ func (t Tool) upgrade(ctx context.Context, args []string) error {
 		return fmt.Errorf("the upgrade is complete except for files that you have edited: %s: merge each FILE%s into its FILE and delete it before you deploy",
 			strings.Join(plan.conflicts, ", "), conflictSuffix)
 	}
-	fmt.Fprintf(t.Stdout, "Upgraded with oneeffect %s. Run \"go test\", and follow the upgrade steps in oneeffect's docs/reference/upgrading.md before you deploy.\n", process.CurrentBuild().Library)
+	fmt.Fprintf(t.Stdout, "Upgraded with oneeffect %s. Run \"go test\", and follow the upgrade checklist in oneeffect's CHANGELOG.md before you deploy.\n", process.CurrentBuild().Library)
 	return nil
 }
 

@@ -68,6 +68,7 @@ func serve(t *testing.T, test func(t *testing.T, p *pipeListener)) {
 		if took := time.Since(start); took > 10*time.Second {
 			t.Errorf("shutdown took %v, want at most the grace of 10s (%v)", took, err)
 		}
+		time.Sleep(time.Second) // net/http lingers on a connection whose request it has not read to the end
 	})
 }
 
