@@ -197,8 +197,8 @@ var exclusiveMutants = []mutant{
 		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
 	},
 	{
-		"O7", "a resend waits behind its own original", "core/exclusive/order.go",
-		`case e.Task == own.Task:`, `case e.Position == own.Position:`,
+		"O7", "a resend has only its own place", "core/exclusive/order.go",
+		`case e.Task == own.Task:`, `case e.Task == own.Task && e.Position != own.Position: index++; continue; case e.Task == own.Task:`,
 		"../test/order.TestOrdered_GivesAResendThePlaceOfItsOriginal",
 	},
 	{
