@@ -56,7 +56,7 @@ func (t *Turn) KeepPlace(ctx context.Context, s delivery.Settlement, queue func(
 	if t.arrival == nil || !t.arrival.original || s.Action != delivery.ScheduleRetry || s.InPlace || s.Alone {
 		return s, nil
 	}
-	if s.Position = t.arrival.Position.String(); t.item.Holder != "" {
+	if s.Position = t.arrival.String(); t.item.Holder != "" {
 		return s, nil
 	}
 	c, err := queue()

@@ -86,9 +86,9 @@ func (s *Sweeper) Run(ctx context.Context) {
 }
 
 func (s *Sweeper) repeat(ctx context.Context, j job) {
-	run, failure := s.sweep, "-keep not applied to every claim; the worker tries again"
+	run := s.sweep
 	if j.name == keysJob+s.Consumer {
-		run, failure = s.tidy, "items of unused exclusive keys not removed; the worker tries again"
+		run = s.tidy
 	}
 	for delay, failures := startDelay, 0; message.Pause(ctx, delay) == nil; j.atStart = false {
 		delay = Interval
@@ -106,7 +106,7 @@ func (s *Sweeper) repeat(ctx context.Context, j job) {
 			continue
 		}
 		delay, failures = failureBackoff.Delay(failures), failures+1
-		s.Log.LogAttrs(ctx, slog.LevelWarn, failure, slog.Any("err", err))
+		s.Log.LogAttrs(ctx, slog.LevelWarn, "-keep not applied to every claim, or unused keys not removed; the worker tries again", slog.Any("err", err))
 	}
 }
 
