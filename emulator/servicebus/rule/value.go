@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"time"
+	"uuid"
 )
 
 // maxText is the longest string that an expression may build, in bytes. It is the size limit on a message's
@@ -22,7 +23,7 @@ type GUID [16]byte
 
 // String returns the usual form, 8-4-4-4-12 lower-case hexadecimal digits.
 func (g GUID) String() string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", g[0:4], g[4:6], g[6:8], g[8:10], g[10:16])
+	return uuid.UUID(g[:16]).String()
 }
 
 func newGUID() GUID {

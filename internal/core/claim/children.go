@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"oneeffect/internal/core/handler"
 	"oneeffect/internal/core/journal"
@@ -53,7 +54,7 @@ type Children struct {
 func ChildID(parentID string, number int) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "child:%s:%d", parentID, number))
 	sum[6], sum[8] = sum[6]&0x0f|0x80, sum[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
+	return uuid.UUID(sum[:16]).String()
 }
 
 // ChildKey returns a child's business key.

@@ -3,9 +3,9 @@ package handler
 import (
 	"cmp"
 	"crypto/sha256"
-	"fmt"
 	"net/url"
 	"strings"
+	"uuid"
 
 	"oneeffect/internal/message"
 )
@@ -32,7 +32,7 @@ func (f KeyForm) Write(key string) string {
 	case UUID:
 		b := sha256.Sum256([]byte("oneeffect:" + key))
 		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs require
-		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
+		return uuid.UUID(b[:16]).String()
 	case Hashed:
 		return message.DeriveID(key)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"time"
+	"uuid"
 )
 
 // decode returns the Go form of v, in the types that go-amqp uses, except that a UUID is its text,
@@ -89,7 +90,7 @@ func decodeScalar(v Value) any {
 	case Timestamp:
 		return time.UnixMilli(int64(n)).UTC()
 	case UUID:
-		return fmt.Sprintf("%x-%x-%x-%x-%x", data[:4], data[4:6], data[6:8], data[8:10], data[10:])
+		return uuid.UUID(data[:16]).String()
 	case Binary8, Binary32:
 		return data
 	case String8, String32, Symbol8, Symbol32:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"uuid"
 
 	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/core/worker"
@@ -153,7 +154,7 @@ func PropertyText(properties map[string]any, name string) string {
 func ClaimID(consumer, messageType, key string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%d:%s%s", len(consumer), consumer, len(messageType), messageType, key))
 	sum[6], sum[8] = sum[6]&0x0f|0x80, sum[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
+	return uuid.UUID(sum[:16]).String()
 }
 
 // guard calls a user's function and turns a panic into an error.
