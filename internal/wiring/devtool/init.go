@@ -109,7 +109,7 @@ func (t Tool) moduleFiles(ctx context.Context, dir, module, source string, p *pr
 	files[checksumFile] = p.checksums(files, lib).encode()
 	maps.Copy(files, lib.files)
 	lib.addParentIgnoreFile(dir, files)
-	files["go.mod"] = fmt.Appendf(nil, "module %s\n\ngo 1.27.0\n\n%s", module, lib.directives())
+	files["go.mod"] = fmt.Appendf(nil, "module %s\n\ngo %s\n\n%s", module, goVersion, lib.directives())
 	return files, nil
 }
 

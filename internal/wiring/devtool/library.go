@@ -78,6 +78,9 @@ func (l library) directives() string {
 	return lines
 }
 
+// goVersion is the Go version that the library requires.
+const goVersion = "1.27.0"
+
 // editCommand returns the arguments of the go command that points an existing go.mod at the library.
 func (l library) editCommand() []string {
 	args := []string{"mod", "edit", "-require=" + libraryModule + "@" + l.version}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"go/version"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -97,7 +98,13 @@ func (t Tool) remoteLibrary(ctx context.Context, dir string) (string, error) {
 // updateModule makes the go.mod in dir use the given copy or version of oneeffect. If tidy is set, it also updates
 // go.sum and any vendor directory.
 func (t Tool) updateModule(ctx context.Context, dir string, lib library, tidy bool) error {
-	commands := [][]string{lib.editCommand()}
+	edit := lib.editCommand()
+	// A go.mod that cannot be read fails the edit, whose error is then reported.
+	var stated struct{ Go string }
+	if output, err := t.runGo(ctx, dir, "mod", "edit", "-json"); err == nil && json.Unmarshal(output, &stated) == nil && version.Compare("go"+stated.Go, "go"+goVersion) < 0 {
+		edit = append(edit, "-go="+goVersion)
+	}
+	commands := [][]string{edit}
 	if tidy {
 		commands = append(commands, []string{"mod", "tidy"})
 		if exists(filepath.Join(dir, "vendor", "modules.txt")) {
