@@ -35,4 +35,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.27.5"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - run: .ci/run

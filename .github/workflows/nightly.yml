@@ -21,6 +21,9 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.27.5"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       # make k8s-check installs Kubernetes with micromamba.
       - uses: mamba-org/setup-micromamba@v3
         with:

@@ -100,7 +100,7 @@ telemetry:
   # With a collector, "fallback" prints only the log lines that the collector does not accept. "all" prints every line.
   console: fallback
   sampleRatio: 0.05
-  collectorImage: ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.161.0
+  collectorImage: ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.165.0
 
 # The worker's -grace. With 0, the worker derives a grace period of at most 115 s, and the pod gets 120 s to stop.
 # With httpPort, the pod first serves requests for 5 s more.

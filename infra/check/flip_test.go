@@ -181,7 +181,7 @@ func clusterFlips() []flip {
 	all := []flip{
 		{azure + "scaling.yaml", "name: worker", "queueName: tasks", "queueName: task"}, {azure + "scaling.yaml", "name: orchestrator", "subscriptionName: orchestrator", "subscriptionName: x"},
 		{azure + "collector.yaml", "kind: Service", "port: 4318", "port: 4317"}, {azure + "collector.yaml", "", "containerPort: 4318", "containerPort: 4319"},
-		{azure + "collector.yaml", "", "contrib:0.161.0", "contrib:0.160.0"}, {azure + "network.yaml", "", "port: 5671", "port: 5672"},
+		{azure + "collector.yaml", "", "contrib:0.165.0", "contrib:0.160.0"}, {azure + "network.yaml", "", "port: 5671", "port: 5672"},
 		{azure + "kustomization.yaml", "", "namespace: oneeffect", "namespace: other"},
 	}
 	for _, name := range agree.Processes {
@@ -213,13 +213,13 @@ func otherFlips() []flip {
 		{"Dockerfile", "", "./cmd/projector", "./cmd/project"}, {"Dockerfile", "", "--from=build ", "--from=builder "},
 		{azure + "kustomization.yaml", "", "fieldPath: data.ONEEFFECT_SERVICEBUS_NAME", "fieldPath: data.ONEEFFECT_SERVICEBUS_HOST"},
 		{azure + "kustomization.yaml", "", "fieldPath: data.ONEEFFECT_SCALER_CLIENT_ID", "fieldPath: data.ONEEFFECT_WORKER_CLIENT_ID"}, {azure + "scaling.yaml", "authenticationRef:", "name: scaler", "name: scaled"},
-		{"infra/collector/build/go.mod", "", "exporter/azuremonitorexporter v0.161.0", "exporter/azuremonitorexporter v0.160.0"},
+		{"infra/collector/build/go.mod", "", "exporter/azuremonitorexporter v0.165.0", "exporter/azuremonitorexporter v0.160.0"},
 		{"infra/main.parameters.json", "", `"alertEmail"`, `"email"`}, {"infra/worker.parameters.json", "", "SERVICE_WORKER_IMAGE_NAME", "SERVICE_W_IMAGE_NAME"},
 		{"handlers.yaml", "", "${CRM_URL}", "${CRM_BASE}"},
 		{"infra/worker.parameters.json", "", "ONEEFFECT_SERVICEBUS_HOST", "ONEEFFECT_HOST"}, {"infra/projector.parameters.json", "", `"clientId"`, `"client"`},
 		{"infra/roles.json", "", `"send task-events", `, ""}, {"infra/roles.json", "", `"own tasks"`, `"own tasks", "own namespace"`},
 		{base + "worker.yaml", "kind: Deployment", "spec:", "spec:\n  replicas: 2"},
-		{"infra/chart/values.yaml", "", "contrib:0.161.0", "contrib:0.160.0"},
+		{"infra/chart/values.yaml", "", "contrib:0.165.0", "contrib:0.160.0"},
 	}
 	for _, name := range agree.Processes {
 		all = append(all, flip{"azure.yaml", "\n  " + name + ":", "target: " + name, "target: x"}, flip{"azure.yaml", "services:", "\n  " + name + ":", "\n  x" + name + ":"})

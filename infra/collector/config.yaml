@@ -4,7 +4,7 @@
 # convert cumulative values and queries sum the rows.
 #
 # Run `make infra-check otel-check` after a change: azure_monitor silently ignores misspelt keys.
-# It tests version 0.161.0 of the contrib distribution.
+# It tests version 0.165.0 of the contrib distribution.
 receivers:
   otlp:
     protocols:
@@ -66,7 +66,7 @@ processors:
             where span.attributes["network.peer.address"] != nil and (span.kind == SPAN_KIND_CLIENT or span.kind == SPAN_KIND_PRODUCER)
 
 # One exporter per signal. With a shared exporter, the first pipeline to stop closes
-# its channel and the collector panics ("send on closed channel" in 0.161.0).
+# its channel and the collector panics ("send on closed channel" in 0.165.0).
 exporters:
   azure_monitor/traces: &azure_monitor
     connection_string: ${env:APPLICATIONINSIGHTS_CONNECTION_STRING}

@@ -20,7 +20,7 @@ param pullIdentityId string
 param collectorCpu string = '0.5'
 
 var size = loadJsonContent('sizes.json')[collectorCpu]
-var publicImage = 'ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.161.0'
+var publicImage = 'ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.165.0'
 var configuration = loadTextContent('../collector/config.yaml')
 var fromRegistry = split(collectorImage, '/')[0] == registryServer
 

@@ -1,11 +1,8 @@
 // Helpers for the Service Bus checks. Each check gets its own connection and its own entities.
 import { strict as assert } from "node:assert";
-import { webcrypto } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ServiceBusAdministrationClient, ServiceBusClient } from "@azure/service-bus";
 import { check } from "./checks.mjs";
-
-globalThis.crypto ??= webcrypto; // the SDK needs this global, which Node.js 18 lacks
 
 const connectionString = process.env.SERVICEBUS_CONNECTION_STRING;
 assert.ok(connectionString, "SERVICEBUS_CONNECTION_STRING says where the emulator is");

@@ -1,11 +1,9 @@
 // Usage: node produce.mjs FORMAT COUNT
 // Fills the queue orders. Every fifth message resends an earlier order, with a new
 // MessageId and timestamp. The format json alternates between kinds of body.
-import { randomUUID, webcrypto } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import { ServiceBusClient } from "@azure/service-bus";
-
-globalThis.crypto ??= webcrypto; // the SDK needs this global, which Node.js 18 lacks
 
 const type = "OrderPlaced";
 const formats = {

@@ -22,7 +22,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: collector
-          image: ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.161.0
+          image: ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.165.0
           args: ["--config=/etc/collector/config.yaml"]
           env:
             # kubectl create secret generic insights --from-literal=connection-string=…
