@@ -72,7 +72,7 @@ func TestCharge_AgainstTheSDK(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got := fmt.Sprintf("%s %s%s", result.Effect, result.Value, result.Reason)
+				got := fmt.Sprintf("%s %s%s", result.Effect, string(result.Value), result.Reason)
 				if got != test.want || len(sys.Calls()) != test.requests || len(e.Attempts) != test.attempts || stripe.Charges() != test.charges {
 					t.Errorf("%s after %d requests, %d attempts and %d charges; want %+v", got, len(sys.Calls()), len(e.Attempts), stripe.Charges(), test)
 				}

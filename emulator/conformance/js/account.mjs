@@ -1,11 +1,8 @@
 // Helpers for the Cosmos DB checks. Each check gets its own client and its own databases.
 import { strict as assert } from "node:assert";
-import { webcrypto } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CosmosClient } from "@azure/cosmos";
 import { check } from "./checks.mjs";
-
-globalThis.crypto ??= webcrypto;
 
 const endpoint = process.env.COSMOS_ENDPOINT;
 const key = process.env.COSMOS_KEY;
