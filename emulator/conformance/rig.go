@@ -26,7 +26,7 @@ var entities []byte
 func (p plan) rigFor(suite string) (rig, error) {
 	switch suite {
 	case "azservicebus":
-		return p.serviceBusRig()
+		return p.serviceBusRig(serviceBusHost)
 	case "azcosmos":
 		return p.cosmosRig(), nil
 	}
@@ -38,7 +38,7 @@ func (p plan) authority() string { return filepath.Join(p.Work, "ca.pem") }
 
 // serviceBusRig configures a Service Bus namespace with AMQP on port 5671, WebSockets and the management
 // API on port 443, and a managed identity token endpoint.
-func (p plan) serviceBusRig() (rig, error) {
+func (p plan) serviceBusRig(host string) (rig, error) {
 	config := filepath.Join(p.Work, "azservicebus.json")
 	if err := os.WriteFile(config, entities, 0o600); err != nil {
 		return rig{}, fmt.Errorf("write entity configuration: %w", err)
@@ -47,10 +47,10 @@ func (p plan) serviceBusRig() (rig, error) {
 		"AZURE_RECORD_MODE=live",
 		"SSL_CERT_FILE=" + p.authority(),
 		"AZURE_TOKEN_CREDENTIALS=ManagedIdentityCredential",
-		"IDENTITY_ENDPOINT=http://" + serviceBusHost + ":" + identityPort + "/msi",
+		"IDENTITY_ENDPOINT=http://" + host + ":" + identityPort + "/msi",
 		"IDENTITY_HEADER=x",
-		"SERVICEBUS_ENDPOINT=" + serviceBusHost,
-		"SERVICEBUS_ENDPOINT_PREMIUM=" + serviceBusHost,
+		"SERVICEBUS_ENDPOINT=" + host,
+		"SERVICEBUS_ENDPOINT_PREMIUM=" + host,
 	}
 	for variable, keyName := range map[string]string{
 		"":             "RootManageSharedAccessKey",
@@ -59,11 +59,11 @@ func (p plan) serviceBusRig() (rig, error) {
 		"_SEND_ONLY":   "SendOnly",
 		"_LISTEN_ONLY": "ListenOnly",
 	} {
-		env = append(env, "SERVICEBUS_CONNECTION_STRING"+variable+"="+connectionString(keyName))
+		env = append(env, "SERVICEBUS_CONNECTION_STRING"+variable+"="+connectionString(host, keyName))
 	}
 	return rig{env: env, flags: []string{
-		"-amqp", serviceBusHost + ":5671," + serviceBusHost + ":443",
-		"-msi", serviceBusHost + ":" + identityPort,
+		"-amqp", host + ":5671," + host + ":443",
+		"-msi", host + ":" + identityPort,
 		"-sas-key", key,
 		"-tier", "Any", // the tests use this namespace as both Standard and Premium
 		"-pace", "200us", // an SDK test assumes that 1000 messages cannot be delivered in 20 ms
@@ -73,8 +73,8 @@ func (p plan) serviceBusRig() (rig, error) {
 	}}, nil
 }
 
-func connectionString(keyName string) string {
-	return "Endpoint=sb://" + serviceBusHost + "/;SharedAccessKeyName=" + keyName + ";SharedAccessKey=" + key
+func connectionString(host, keyName string) string {
+	return "Endpoint=sb://" + host + "/;SharedAccessKeyName=" + keyName + ";SharedAccessKey=" + key
 }
 
 // cosmosRig configures the account as azcosmos's tests expect the official emulator to be. It has strong consistency,

@@ -91,7 +91,7 @@ type secondClient struct {
 
 // secondClients returns the checks that test the Service Bus and Cosmos DB emulators from Node.js instead of Go.
 func (p plan) secondClients() ([]secondClient, error) {
-	g, err := p.serviceBusRig()
+	g, err := p.serviceBusRig("127.0.0.1") // reached as localhost, because Node.js rejects an IP address as a TLS server name
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (p plan) secondClients() ([]secondClient, error) {
 	return []secondClient{
 		{
 			title: "second client", script: "main.mjs", log: "second.log", flags: g.flags,
-			env: []string{trust, "SERVICEBUS_CONNECTION_STRING=" + connectionString("RootManageSharedAccessKey")},
+			env: []string{trust, "SERVICEBUS_CONNECTION_STRING=" + connectionString("localhost", "RootManageSharedAccessKey")},
 		}, {
 			title: "second client of Cosmos DB", script: "cosmos.mjs", log: "second-cosmos.log", flags: p.cosmosFlags(),
 			env: []string{trust, "COSMOS_ENDPOINT=https://localhost:" + cosmosPort + "/", "COSMOS_KEY=" + cosmosKey},

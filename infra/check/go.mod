@@ -3,7 +3,7 @@ module oneeffect/infra/check
 go 1.27.5
 
 require (
-	github.com/compose-spec/compose-go/v2 v2.18.0
+	github.com/compose-spec/compose-go/v2 v2.9.1 // later releases need a YAML library with which actionlint does not compile
 	github.com/drone/envsubst v1.0.3
 	github.com/moby/buildkit v0.34.2
 	github.com/opencontainers/go-digest v1.0.0
@@ -81,7 +81,7 @@ require (
 	go.opentelemetry.io/otel/trace v1.46.0 // indirect
 	go.yaml.in/yaml/v2 v2.4.4 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	go.yaml.in/yaml/v4 v4.0.0 // indirect
+	go.yaml.in/yaml/v4 v4.0.0-rc.3 // indirect
 	golang.org/x/crypto v0.61.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
