@@ -21,6 +21,7 @@ func (c *Claim) WithdrawCall() { c.Pending.CallStarted = false }
 // Complete stores the task's result.
 func (c *Claim) Complete(r Result) {
 	c.Status, c.Result, c.Pending.Accepted = StatusCompleted, &r, nil
+	c.EnqueuedAt = time.Time{} // only an attempt needs it, and a smaller claim costs less
 	c.endAttempt(EndCompleted)
 }
 
