@@ -51,7 +51,11 @@ func checkDevConfig(t *testing.T, tree agree.Tree, resources []arm.Resource) {
 			for name, value := range r.Body["properties"].(arm.Object) {
 				settings[strings.ToUpper(name[:1])+name[1:]] = value
 			}
-			delete(settings, "MaxSizeInMegabytes") // the file has the format of Microsoft's emulator, which has no such setting
+			// The file has the format of Microsoft's emulator, which lacks these settings. A topic from it keeps the order.
+			delete(settings, "MaxSizeInMegabytes")
+			if ordered := settings["SupportOrdering"]; ordered == true {
+				delete(settings, "SupportOrdering")
+			}
 			_, name, _ := strings.Cut(r.Name, "/")
 			deployed[kind+" "+strings.ReplaceAll(name, "~", "/")] = settings
 		}

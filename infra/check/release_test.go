@@ -40,6 +40,8 @@ func checkKept(t *testing.T, before, after []arm.Resource) {
 	}
 }
 
+var collectorImage = regexp.MustCompile(`opentelemetry-collector-contrib:[\d.]+`)
+
 var parameterLine = regexp.MustCompile(`(?m)^    "(\w+)": \{ "value".*\n`)
 
 // declaredBy returns a parameters file without the parameters that a template lacks.
@@ -62,6 +64,10 @@ func TestRelease_KeepsItsResources(t *testing.T) {
 	for _, name := range []string{"bicepconfig.json", "containers.json", "workbook.json", "collector/config.yaml"} {
 		must(t, os.WriteFile(filepath.Join(checkout, "infra", name), []byte(readFile(t, "../"+name)), 0o600))
 	}
+	// The collector is updated in place.
+	apps := filepath.Join(checkout, "infra/modules/containerapps.bicep")
+	image := collectorImage.FindString(readFile(t, "../modules/containerapps.bicep"))
+	must(t, os.WriteFile(apps, []byte(collectorImage.ReplaceAllLiteralString(readFile(t, apps), image)), 0o600))
 	released := func(name string) arm.Object { return compileFile(t, filepath.Join(checkout, "infra", name+".bicep")) }
 
 	t.Run("project", func(t *testing.T) {
