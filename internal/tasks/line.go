@@ -8,5 +8,5 @@ type StuckLine struct {
 	Waiting    int       // the messages in the line
 	Since      time.Time // when it last moved
 	PausedType string    // set if the head's type is paused
-	Intended   bool      // the head waits as its handler requires: for a time, a signal, an operation or its children
+	Intended   bool      // the head waits as its handler requires: for a time, a signal, an operation or its children; or it is cancelled
 }

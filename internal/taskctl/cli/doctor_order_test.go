@@ -66,6 +66,20 @@ func TestDoctor_NamesTheTaskAtTheHeadOfAStuckLine(t *testing.T) {
 	})
 }
 
+func TestDoctor_AdvisesNothingForALineBehindACancelledTask(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.startOrdered(loseResponse)
+		s.produce("list", "1")
+		s.produce("price", "2")
+		s.expect("cancel 1 --reason=obsolete", command.ExitOK, "effect & unknown")
+		time.Sleep(15 * time.Minute)
+		s.expect("get 2", command.ExitOK, "holder & CANCELLED")
+		if got := s.expect("doctor", command.ExitOK, "ordered keys of orders & CANCELLED"); got.names("ordered keys of orders & or cancel") {
+			s.t.Errorf("doctor advises a second cancel:\n%s", got.out)
+		}
+	})
+}
+
 // doctor rejects a topic that may reorder messages, and so does a worker that can read its settings.
 func TestOrdered_RefusesATopicWithoutSupportOrdering(t *testing.T) {
 	inShop(t, func(s *shop) {

@@ -70,7 +70,7 @@ func (o *Source) StuckLines(ctx context.Context) (stuck []tasks.StuckLine, incom
 			continue
 		}
 		line := tasks.StuckLine{Head: o.holder(head, o.ConsumerName()), Waiting: item.Ahead(len(item.Line)), Since: item.Since.UTC()}
-		line.Intended = slices.Contains([]claim.Phase{claim.PhasePolling, claim.PhaseSuspended, claim.PhaseChildren}, head.Claim.Phase())
+		line.Intended = slices.Contains([]claim.Phase{claim.PhasePolling, claim.PhaseSuspended, claim.PhaseChildren}, head.Claim.Phase()) || !line.Head.FreeAt.IsZero()
 		if line.Head.InLine = !holds; facts.Types.Paused(head.Claim.TaskType) {
 			line.PausedType = head.Claim.TaskType
 		}
