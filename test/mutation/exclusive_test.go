@@ -247,6 +247,11 @@ var exclusiveMutants = []mutant{
 		"../test/order.TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken",
 	},
 	{
+		"O4", "a postponed replay leaves without a place", "core/exclusive/order_turn.go",
+		`c.Status == claim.StatusFailed && t.Delivery.OutOfOrder()`, `false`,
+		"../test/order.TestOrdered_KeepsTheOrderOfABulkReplay",
+	},
+	{
 		"O11", "a resubmitted dead letter overtakes", "core/exclusive/order_turn.go",
 		`return c, LostPlace(c), nil`, `return c, false, nil`,
 		"../test/order.TestOrdered_RejectsAResubmitThatCouldOverwrite",

@@ -69,6 +69,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		Count:         max(int(m.DeliveryCount), 1),
 		Entity:        r.entity,
 		Sequence:      nullable.Value(m.SequenceNumber),
+		EnqueuedAt:    nullable.Value(m.EnqueuedTime),
 		LockedAt:      receivedAt,
 		Received:      receivedAt,
 		Shutdown:      r.shutdown,

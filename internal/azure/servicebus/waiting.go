@@ -48,6 +48,7 @@ func (c *Client) PeekWaiting(ctx context.Context, entity string, limit int, visi
 func waitingOf(m *azservicebus.ReceivedMessage) delivery.Waiting {
 	w := delivery.Waiting{Deferred: m.State == azservicebus.MessageStateDeferred, Scheduled: m.State == azservicebus.MessageStateScheduled, Delivery: delivery.Delivery{
 		Metadata: metadataOf(m), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Count: int(m.DeliveryCount), Sequence: nullable.Value(m.SequenceNumber),
+		EnqueuedAt: nullable.Value(m.EnqueuedTime),
 	}}
 	if w.BodyErr = undecodable(m); w.BodyErr == nil {
 		w.Body, w.BodyErr = anyBodyOf(m)

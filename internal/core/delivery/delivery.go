@@ -76,6 +76,7 @@ type Delivery struct {
 	InPlace             bool          // every retry keeps the message locked
 	Entity              string        // the queue or subscription from which it was received
 	Sequence            int64         // the Service Bus sequence number
+	EnqueuedAt          time.Time     // when the message got that number
 	LockedAt            time.Time     // broker time at which the lock was acquired: LockedUntil minus Lock
 	Received            time.Time     // this process's time at LockedAt, or a little later
 	LockAtMost          time.Duration // LockedUntil minus EnqueuedTime, an upper limit of Lock; zero if unknown

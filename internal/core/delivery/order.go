@@ -8,9 +8,12 @@ const (
 	PropertyOutOfOrder = "oneeffect-out-of-order" // "true" on a replay that may run after later tasks with its key
 )
 
-// IsOriginal reports whether the message is as its producer, or a start, has sent it. A scheduled retry, a replay, a wake-up
-// and a child's message are not.
+// IsOriginal reports whether the message is as its producer or a start has sent it, or is a replay out of order, which joins
+// the end of its line as they do. A scheduled retry, any other replay, a wake-up and a child's message are not.
 func (d *Delivery) IsOriginal() bool {
+	if d.OutOfOrder() {
+		return strings.HasPrefix(d.MessageID, "replay/")
+	}
 	if d.StartedClaim() != "" {
 		return strings.HasPrefix(d.MessageID, "start/") && d.Text(PropertyOriginalEnqueuedAt) == ""
 	}

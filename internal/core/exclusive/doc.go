@@ -36,7 +36,7 @@
 //
 // # Order
 //
-// The item of an ordered key also has a line. An original is a message as its producer, or a start, has sent it. Workers
+// The item of an ordered key also has a line. An original is a message as its producer, a start or a replay out of order has sent it. Workers
 // receive originals in any order, so each peeks at the earlier ones that it has not received, and enters them too:
 //
 //	survey the source ─▶ acquire the claim ─▶ enter the line ─▶ check its front ─▶ write the item ─▶ run

@@ -23,7 +23,7 @@ func (p Position) before(o Position) bool {
 	if p.Seq > 0 && p.Source == o.Source {
 		return p.Seq < o.Seq && p.At <= o.At || p.Seq > o.Seq && p.At < o.At
 	}
-	return p.At < o.At
+	return p.At < o.At || p.At == o.At && p.Source < o.Source
 }
 
 // String returns the value of delivery.PropertyPosition.
@@ -46,6 +46,11 @@ type Entry struct {
 
 	Page  string `json:"page,omitzero"`  // the page's id
 	Until int64  `json:"until,omitzero"` // At of the page's last entry
+}
+
+// precedes is before, with ties decided by the task. Only the first message in a room looks at its line, so both must agree.
+func (e Entry) precedes(o Entry) bool {
+	return e.before(o.Position) || e.Position == o.Position && e.Task < o.Task
 }
 
 func isPage(e Entry) bool { return e.Page != "" }
@@ -93,7 +98,7 @@ func (i *Item) Ahead(index int) (n int) {
 
 func (i *Item) insert(e Entry) {
 	at := len(i.Line)
-	for at > 0 && e.before(i.Line[at-1].Position) {
+	for at > 0 && e.precedes(i.Line[at-1]) {
 		at--
 	}
 	i.Line = slices.Insert(i.Line, at, e)

@@ -63,7 +63,7 @@ func (t *Turn) KeepPlace(ctx context.Context, s delivery.Settlement, queue func(
 	if err == nil && c.Exclusion.Key != "" && keepsPlaceIn(c.Exclusion.Key, &c) {
 		err = t.Keys.join(ctx, &c, t.arrival, t.Delivery.BrokerNow())
 	}
-	if err != nil {
+	if err != nil || c.Status == claim.StatusFailed && t.Delivery.OutOfOrder() { // a replay has a place only once it has reopened its claim
 		s.InPlace, s.Delay = true, min(s.Delay, longestHold)
 	}
 	return s, err

@@ -43,7 +43,7 @@ func (l *room) join(key string, e Entry, size int) *place {
 	p := &place{key: key, entry: e, size: size, lead: func() {}}
 	p.woken, p.wake = context.WithCancel(context.Background())
 	at := len(line)
-	for at > 0 && e.before(line[at-1].entry.Position) {
+	for at > 0 && e.precedes(line[at-1].entry) {
 		at--
 	}
 	l.set(key, slices.Insert(line, at, p))

@@ -113,7 +113,7 @@ func (k *Keys) findSource(matches func(*Source) bool) *Source {
 }
 
 func (s *Source) position(d *delivery.Delivery) Position {
-	return Position{At: d.OriginalEnqueuedAt.UnixMilli(), Seq: d.Sequence, Source: s.name}
+	return Position{At: d.EnqueuedAt.UnixMilli(), Seq: d.Sequence, Source: s.name}
 }
 
 func isOriginal(w *delivery.Waiting) bool {
@@ -300,7 +300,7 @@ func (s *Source) advance(p proof, identify Identify) (_ view, partitioned bool) 
 func (s *Source) trimAhead() {
 	maps.DeleteFunc(s.ahead, func(seq int64, d *delivery.Delivery) bool {
 		if d != nil && seq <= s.cursor.Seq {
-			s.aheadBytes, s.cursor.At = s.aheadBytes-len(d.Body), max(s.cursor.At, d.OriginalEnqueuedAt.UnixMilli())
+			s.aheadBytes, s.cursor.At = s.aheadBytes-len(d.Body), max(s.cursor.At, d.EnqueuedAt.UnixMilli())
 		}
 		return seq <= s.cursor.Seq
 	})

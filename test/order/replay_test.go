@@ -1,0 +1,84 @@
+package order
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/taskctl/cli"
+	"oneeffect/internal/wiring/process"
+	"oneeffect/test/fixture/services"
+)
+
+func (m *market) taskctl(line string) {
+	m.t.Helper()
+	var at process.Settings
+	deps := services.Connect(m.Fixture, &at, "taskctl")
+	deps.Management = m.Management()
+	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + at.ConnectionString, "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + at.Endpoint, "COSMOS_KEY=" + at.CosmosKey}
+	line += map[bool]string{false: " --queue in", true: " --topic shop --subscription sub"}[m.subscription]
+	var out bytes.Buffer
+	if code := cli.RunWith(m.Context(), strings.Fields(line), env, deps, &out, &out); code != 0 {
+		m.t.Fatalf("taskctl %s: exit %d:\n%s", line, code, &out)
+	}
+}
+
+// Dead letters that are replayed together keep their order among themselves, also if they are postponed (exclusive/O4, O11).
+func TestOrdered_KeepsTheOrderOfABulkReplay(t *testing.T) {
+	for name, paused := range map[string]bool{"at once": false, "during a pause": true} {
+		t.Run(name, func(t *testing.T) {
+			inEachMarket(t, func(m *market) {
+				m.start(3)
+				m.fail(func(listing) error { return oneeffect.Permanent(errors.New("refused")) })
+				m.burst(6, 0, 4)
+				time.Sleep(10 * time.Second)
+				m.wantDeadLetters(30)
+				m.fail(nil)
+				m.pauseList(paused)
+				m.taskctl("dead-letters replay --all --out-of-order --reason mended")
+				if paused {
+					time.Sleep(time.Minute)
+					m.pauseList(false)
+				}
+				m.burst(6, 5, 5)
+				m.want(10*time.Second, 6, upTo(5)...)
+			})
+		})
+	}
+}
+
+// Children have no order, but those that were enqueued together must not leave their key idle.
+func TestOrdered_RunsSiblingsWithoutAStall(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		const siblings = 30
+		var w *oneeffect.Worker
+		for range 3 {
+			w, _ = m.newWorker()
+			oneeffect.HandleWorkflow(w, "parent", func(wf *oneeffect.Workflow[int]) (bool, error) {
+				var children []oneeffect.Child
+				for n := range siblings {
+					l := listing{"s0", n}
+					children = append(children, oneeffect.Child{Name: l.id(), Type: "list", Payload: l})
+				}
+				oneeffect.RunChildren[bool](wf, "all", children)
+				return true, nil
+			})
+			m.Go(w.Run)
+		}
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(m.Context(), time.Minute)
+		defer cancel()
+		_, err := w.Start(ctx, oneeffect.Start{Type: "parent", Key: "p", Payload: 0})
+		m.Must(err)
+		time.Sleep(20 * time.Second)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if len(m.applied["s0"]) != siblings {
+			m.t.Errorf("only the children %v have run", m.applied["s0"])
+		}
+	})
+}
