@@ -77,7 +77,7 @@ func verifyRun(t *testing.T, local, dir string) {
 		t.Fatalf("records: %v, %v, want one file", found, err)
 	}
 	out, status := program(t, local, "evidence", "verify", found[0])
-	if last := lastLine(out); last != "verify: 41 records, 6 of 6 probes as expected, chain intact, 31 of 31 preflight verdicts as expected" || status != 0 {
+	if last := lastLine(out); last != "verify: 42 records, 6 of 6 probes as expected, chain intact, 32 of 32 preflight verdicts as expected" || status != 0 {
 		t.Errorf("verify: exit status %d\n%s", status, out)
 	}
 	page, err := os.ReadFile(filepath.Join(filepath.Dir(found[0]), "index.html"))

@@ -267,7 +267,7 @@ func (s *transferSite) checkTasks() {
 	tasks := map[string][]string{}
 	for info, err := range s.api.List(s.Context(), oneeffect.TaskFilter{}) {
 		s.Must(err)
-		tasks[info.Ref.Key] = append(tasks[info.Ref.Key], fmt.Sprintf("%s %s %s", info.Status, info.Effect, info.Result))
+		tasks[info.Ref.Key] = append(tasks[info.Ref.Key], fmt.Sprintf("%s %s %s", info.Status, info.Effect, string(info.Result)))
 	}
 	for _, o := range s.orders {
 		want := []string{fmt.Sprintf("%s %s %q", oneeffect.StatusCompleted, oneeffect.EffectApplied, o.ID)}
