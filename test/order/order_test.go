@@ -138,6 +138,23 @@ func TestOrdered_SkipsTasksThatHaveEnded(t *testing.T) {
 	})
 }
 
+// A cancelled waiter that was sent twice does not leave its key idle (exclusive/O6, O7).
+func TestOrdered_PassesACancelledResendAtOnce(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		const sellers = 10
+		w := m.start(3)
+		m.fail(func(listing) error { return oneeffect.RetryAfter(5*time.Second, nil) })
+		m.burst(sellers, 0, 5)
+		m.burst(sellers, 0, 5)
+		time.Sleep(2 * time.Second)
+		for seller := range sellers {
+			m.Must(w.Cancel(m.Context(), oneeffect.Ref{Key: fmt.Sprint("s", seller, "-2"), MessageType: "list"}))
+		}
+		m.fail(nil)
+		m.want(40*time.Second, sellers, 0, 1, 3, 4, 5)
+	})
+}
+
 // A message that leaves the source without a claim holds up nothing (exclusive/O2, O3, O5, O6).
 func TestOrdered_SkipsAMessageThatAnotherConsumerHasTaken(t *testing.T) {
 	inMarket(t, false, func(m *market) {

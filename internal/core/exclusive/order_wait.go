@@ -26,7 +26,8 @@ func (k *Keys) waitInLine(ctx context.Context, d *delivery.Delivery, c *claim.Cl
 	stalled := func() time.Duration { return d.BrokerNow().Sub(s.Moved) }
 	look := func() (bool, time.Duration) {
 		next, err := k.lookAtLine(ctx, c, s, d.BrokerNow())
-		if err != nil || next.Blocker == "" {
+		// A task that has ended can lose its earliest entry and keep that of a resend. Its place in the room is then too early.
+		if err != nil || next.Blocker == "" || next.Own.Position != s.Own.Position {
 			return err == nil, 0
 		}
 		if s = next; stalled() >= longestStall {
