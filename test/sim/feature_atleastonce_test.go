@@ -28,13 +28,28 @@ func init() {
 	f.observe = func(s *simulation, r taskReport) {
 		if r.id == remindStep.name { // the task without other steps
 			s.expect(checkRepeats, r.reason != message.OutcomeUnknown && r.reason != message.KeyWindowPassed, "%s has failed as %s", r.id, r.reason)
-			calls := slices.DeleteFunc(s.vendor.requests(r.id), func(a arrival) bool {
-				return !a.at.Before(r.at) || slices.Contains([]behaviour{throttles, gatewayThrottles, forbids, unauthorised, isDown}, a.did)
-			})
-			s.expect(checkRepeatLimit, len(calls) <= callAttempts*max(r.run, 1), "%s has made %d calls that may have been applied in %d runs", r.id, len(calls), r.run)
 		}
 	}
+	f.check = (*simulation).checkRepeatLimit
 	register(f)
+}
+
+// checkRepeatLimit takes each call's run from the claim's writes. An operator's report may lack the claim, or lag behind it.
+func (s *simulation) checkRepeatLimit() {
+	claims, calls := s.claimsOf(remindStep.name), map[int]int{}
+	for _, a := range s.vendor.requests(remindStep.name) {
+		if slices.Contains([]behaviour{throttles, gatewayThrottles, forbids, unauthorised, isDown}, a.did) {
+			continue
+		}
+		run := 0
+		for _, v := range claims {
+			if v.seq <= a.seq {
+				run = v.Run
+			}
+		}
+		calls[run]++
+		s.expect(checkRepeatLimit, calls[run] <= callAttempts, "%s has made %d calls that may have been applied in run %d", remindStep.name, calls[run], run)
+	}
 }
 
 func (e ledgerEntry) mayRepeat() bool { return e.step == remindStep.name }
