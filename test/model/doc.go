@@ -23,6 +23,7 @@
 //	children*     a search that is described under Children
 //	value         a sixth, described under Large results
 //	exclusive*    a search that is described under Exclusive keys
+//	order         a search that is described under Ordered keys
 //	keep*         a search that is described under Markers
 //
 // # Invariants
@@ -277,6 +278,17 @@
 // A delivery is atomic until it has acquired the claim, and so is a call with the write of its outcome.
 // A call ends within the replay delay, and so does an operation once its task is cancelled, or if no claim records it.
 // The search omits children, compensations and the lines in which waiters are parked.
+//
+// # Ordered keys
+//
+// This search is over the rules of a line, not over the product's code, which test/sim runs. Three messages have one
+// ordered key. Two workers receive any of them at any time, make one request per move, and may crash between any two.
+// The first message may expire. In three scenarios, its task is rejected or fails as a waiter. Its dead letter then returns
+// unmarked, or an operator replays it out of order, before or after the other task's message.
+// No task calls after that of a later message, and from every state all messages can be settled.
+//
+// A dead letter is not replayed between a worker's peek at its message and that worker's write. Its task could then keep its
+// first place.
 //
 // # Markers
 //

@@ -5,10 +5,8 @@ import (
 	"testing"
 )
 
-// This search is over the rules of a line, not over the product's code, which test/sim runs. Three tasks have one ordered key,
-// and are numbered in the order of their messages. Two workers receive any message at any time, make one request per move,
-// and may crash between any two.
-const lineTasks = 3
+// The search that "Ordered keys" in the package's documentation describes. Messages are numbered in their order.
+const lineMessages = 3
 
 const (
 	taskOvertakes = "a task calls after a later one"
@@ -25,11 +23,14 @@ const (
 	messageIsOriginal lineMessage = iota
 	messageIsCopy
 	messageHasLeft
+	messageIsUnsent
+	messageHasReturned // a dead letter that requests another run, and is not marked as out of order
 )
 
 const (
 	claimIsMissing lineClaim = iota
 	claimIsOpen
+	claimHasFailed // without an effect
 	claimHasEnded
 )
 
@@ -37,6 +38,9 @@ const (
 const (
 	lineReceives lineStep = iota
 	lineSurveys
+	lineReadsOldPlace
+	lineReadsOwnClaim
+	lineDropsOldPlace
 	lineWritesClaim
 	lineReadsItem
 	lineReadsHolder
@@ -52,33 +56,55 @@ const (
 // lineItem is a key's item. The zero value does not exist.
 type lineItem struct {
 	holder  uint8 // a task's number plus one
-	through uint8 // likewise
-	waits   [lineTasks]bool
+	through uint8 // a message's number plus one
+	waits   [lineMessages]bool
 }
 
 type lineWorker struct {
 	next     lineStep
-	task     int
+	message  int
 	original bool
 	joins    bool // the task is postponed, or behind another, so its write does not take the key
-	known    [lineTasks]bool
+	known    [lineMessages]bool
 	draft    lineItem
 	changed  bool // the draft has new entries, or lacks some
 	current  bool // the item has not been written since the worker read it
 }
 
 type lineState struct {
-	messages [lineTasks]lineMessage
-	claims   [lineTasks]lineClaim
+	messages [lineMessages]lineMessage
+	claims   [lineMessages]lineClaim // by task
 	item     lineItem
-	called   int // the highest number of a task that has called
+	called   int // the highest number of a message whose task has called
 	workers  [2]lineWorker
 }
 
-// lineMutant breaks one rule.
-type lineMutant struct {
+// lineRules is a scenario, and the rule that a mutant breaks in it.
+type lineRules struct {
+	replay  int  // if set, this message is the replay out of order of message 0
+	returns bool // the dead letter of message 0 may be sent again without that mark
+
 	skipsSurvey, copiesAtOnce, trustsFirstRead, writesBlindly, deletesLine, neverPeeks bool
+	keepsOldEntry, keepsOldKey, skipsHolder, copiesReplay, runsReturned                bool
 }
+
+var lineScenarios = map[string]lineRules{
+	"three tasks":              {},
+	"a task behind a replay":   {replay: 1},
+	"a replay behind a task":   {replay: 2},
+	"a dead letter comes back": {returns: true},
+}
+
+// task returns the number of a message's task, which is that of its first message.
+func (r lineRules) task(message int) int {
+	if message == r.replay {
+		return 0
+	}
+	return message
+}
+
+// fails reports whether a message's run fails.
+func (r lineRules) fails(message int) bool { return message == 0 && (r.replay > 0 || r.returns) }
 
 func (s *lineState) store(item lineItem) {
 	s.item = item
@@ -87,13 +113,18 @@ func (s *lineState) store(item lineItem) {
 	}
 }
 
+// settle ends a worker's delivery.
+func (s *lineState) settle(i int, as lineMessage) {
+	s.messages[s.workers[i].message], s.workers[i] = as, lineWorker{}
+}
+
 // moves returns the states after each move of worker i, and whether one of them is a call out of order.
-func (s lineState) moves(i int, mu lineMutant) (next []lineState, overtakes bool) {
+func (s lineState) moves(i int, r lineRules) (next []lineState, overtakes bool) {
 	w := &s.workers[i]
 	if w.next == lineReceives {
-		for task, m := range s.messages {
-			if other := s.workers[1-i]; m != messageHasLeft && (other.next == lineReceives || other.task != task) {
-				*w = lineWorker{next: lineSurveys, task: task, original: m == messageIsOriginal}
+		for n, m := range s.messages {
+			if other := s.workers[1-i]; m != messageHasLeft && m != messageIsUnsent && (other.next == lineReceives || other.message != n) {
+				*w = lineWorker{next: lineSurveys, message: n, original: m == messageIsOriginal}
 				next = append(next, s)
 			}
 		}
@@ -102,32 +133,102 @@ func (s lineState) moves(i int, mu lineMutant) (next []lineState, overtakes bool
 	crashed := s
 	crashed.workers[i] = lineWorker{}
 	next = append(next, crashed)
-	front := slices.Index(w.draft.waits[:], true)
-	switch w.next++; w.next - 1 {
-	case lineSurveys: // O2
-		for task := 0; w.original && task <= w.task; task++ {
-			w.known[task] = s.messages[task] == messageIsOriginal && (!mu.skipsSurvey || task == w.task)
+	step := w.next
+	switch w.next++; {
+	case step <= lineWritesClaim:
+		next = append(next, s.admit(i, step, r)...)
+	case step <= lineWritesItem:
+		s.advance(i, step, r)
+	case step == lineCalls:
+		overtakes, s.called, s.claims[r.task(w.message)] = w.message < s.called, max(s.called, w.message), claimHasEnded
+		if r.fails(w.message) {
+			s.claims[0] = claimHasFailed
 		}
-	case lineWritesClaim:
-		if s.claims[w.task] == claimHasEnded {
-			s.messages[w.task], *w = messageHasLeft, lineWorker{}
+	case step == lineDeletesItem:
+		if w.current && (!slices.Contains(w.draft.waits[:], true) || r.deletesLine) {
+			s.store(lineItem{})
+		}
+		s.settle(i, messageHasLeft)
+	case step == lineCopies:
+		if late := s; r.fails(w.message) && s.item.holder != 1 { // O10
+			late.claims[0] = claimHasFailed
+			late.settle(i, messageHasLeft)
+			next = append(next, late)
+		}
+		s.settle(i, messageIsCopy)
+	}
+	return append(next, s), overtakes
+}
+
+// admit makes a move up to the write of the claim. It returns the other states to which that move can lead.
+func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState) {
+	w := &s.workers[i]
+	claim, returned := &s.claims[r.task(w.message)], s.messages[w.message] == messageHasReturned
+	isReplay := r.replay > 0 && w.message == r.replay
+	switch step {
+	case lineSurveys: // O2
+		for n := 0; w.original && n <= w.message; n++ {
+			w.known[n] = s.messages[n] == messageIsOriginal && (!r.skipsSurvey || n == w.message)
+		}
+		if returned && *claim != claimIsOpen && !r.runsReturned { // O11
+			s.settle(i, messageHasLeft)
+		} else if !isReplay || !w.original {
+			w.next = lineWritesClaim
+		}
+	case lineReadsOldPlace: // O13
+		w.draft, w.current = s.item, true
+		if w.draft.waits[0] = w.draft.waits[0] && r.keepsOldEntry; w.draft.holder == 1 && !r.keepsOldKey {
+			w.draft.holder = 0
+		}
+		w.changed = w.draft != s.item
+	case lineReadsOwnClaim:
+		if !w.changed || *claim == claimIsOpen {
+			w.next = lineWritesClaim
+		}
+	case lineDropsOldPlace:
+		if !w.current {
+			w.next = lineReadsOldPlace
 			break
 		}
-		s.claims[w.task] = claimIsOpen
-		postponed := s // O4
-		if postponed.workers[i].joins = true; mu.copiesAtOnce {
+		s.store(w.draft)
+	default:
+		if *claim == claimHasEnded || *claim == claimHasFailed && !isReplay && !returned {
+			s.settle(i, messageHasLeft)
+			break
+		}
+		// O4: a postponed task gets a claim, but a replay does not reopen one. It stays locked, which is like a crash.
+		if postponed := *s; *claim == claimHasFailed && r.copiesReplay {
+			postponed.workers[i].next = lineCopies
+			others = append(others, postponed)
+		}
+		*claim = claimIsOpen
+		postponed := *s
+		if postponed.workers[i].joins = true; r.copiesAtOnce {
 			postponed.workers[i].next = lineCopies
 		}
-		next = append(next, postponed)
+		others = append(others, postponed)
+	}
+	return others
+}
+
+// advance makes a move from the read of the item up to its write.
+func (s *lineState) advance(i int, step lineStep, r lineRules) {
+	w := &s.workers[i]
+	task, front := r.task(w.message), slices.Index(w.draft.waits[:], true)
+	take := func() {
+		w.draft.waits[task], w.draft.waits[w.message], w.draft.holder, w.next = false, false, uint8(task+1), lineWritesItem
+	}
+	switch step {
 	case lineReadsItem: // O3
 		w.draft, w.current = s.item, true
-		for task, known := range w.known {
-			if number := uint8(task + 1); known && number > w.draft.through {
-				w.draft.waits[task], w.draft.through = number != w.draft.holder, number
+		for n, known := range w.known {
+			if known && uint8(n+1) > w.draft.through {
+				w.draft.waits[n], w.draft.through = !r.skipsHolder || uint8(r.task(n)+1) != w.draft.holder, uint8(n+1)
 			}
 		}
-		holds := int(w.draft.holder) == w.task+1
-		if w.draft.waits[w.task] = !holds; w.joins || holds {
+		if int(w.draft.holder) == task+1 {
+			take()
+		} else if w.draft.waits[w.message] = w.draft.waits[w.message] || !w.draft.waits[task] || task == w.message; w.joins {
 			w.next = lineWritesItem
 		}
 		w.changed = w.draft != s.item
@@ -136,67 +237,76 @@ func (s lineState) moves(i int, mu lineMutant) (next []lineState, overtakes bool
 			w.joins, w.next = true, lineWritesItem
 		}
 	case lineReadsFront, lineRereadsFront: // O6
-		switch {
-		case front == w.task:
-			w.draft.waits[front], w.draft.holder, w.next = false, uint8(w.task+1), lineWritesItem
-		case s.claims[front] == claimIsOpen:
+		switch claim := s.claims[r.task(front)]; {
+		case r.task(front) == task: // O7
+			take()
+		case claim == claimIsOpen:
 			w.joins, w.next = true, lineWritesItem
-		case s.claims[front] == claimHasEnded || w.next != linePeeksFront:
+		case claim == claimHasEnded || step == lineRereadsFront:
 			w.draft.waits[front], w.changed, w.next = false, true, lineReadsFront
 		}
 	case linePeeksFront:
-		if s.messages[front] == messageIsOriginal || mu.neverPeeks {
+		if s.messages[front] == messageIsOriginal || r.neverPeeks {
 			w.joins, w.next = true, lineWritesItem
-		} else if mu.trustsFirstRead {
+		} else if r.trustsFirstRead {
 			w.draft.waits[front], w.changed, w.next = false, true, lineReadsFront
 		}
-	case lineWritesItem:
+	default:
 		if w.joins && !w.changed {
-			*w = lineWorker{next: lineCopies, task: w.task}
+			*w = lineWorker{next: lineCopies, message: w.message}
 			break
 		}
-		if !w.current && !mu.writesBlindly {
+		if !w.current && !r.writesBlindly {
 			*w = lineWorker{}
 			break
 		}
 		if s.store(w.draft); w.joins {
 			w.next = lineCopies
 		}
-		w.current, w.known = true, [lineTasks]bool{}
-	case lineCalls:
-		overtakes = w.task < s.called
-		s.called, s.claims[w.task] = max(s.called, w.task), claimHasEnded
-	case lineDeletesItem:
-		if w.current && (front < 0 || mu.deletesLine) {
-			s.store(lineItem{})
-		}
-		s.messages[w.task], *w = messageHasLeft, lineWorker{}
-	case lineCopies:
-		s.messages[w.task], *w = messageIsCopy, lineWorker{}
+		w.current, w.known = true, [lineMessages]bool{}
 	}
-	return append(next, s), overtakes
+}
+
+// events returns the states after each move of Service Bus or an operator.
+func (s lineState) events(r lineRules) (next []lineState) {
+	// The first message may expire, unless a worker has it locked or has started its task.
+	locked := slices.ContainsFunc(s.workers[:], func(w lineWorker) bool { return w.next != lineReceives && w.message == 0 })
+	if expired := s; !locked && s.claims[0] == claimIsMissing {
+		expired.messages[0] = messageHasLeft
+		next = append(next, expired)
+	}
+	if s.messages[0] != messageHasLeft || s.workers[0].known[0] || s.workers[1].known[0] {
+		return next
+	}
+	if r.returns {
+		s.messages[0] = messageHasReturned
+	}
+	for n, m := range s.messages {
+		if m == messageIsUnsent {
+			s.messages[n] = messageIsOriginal
+		}
+	}
+	return append(next, s)
 }
 
 // exploreLine returns the number of states, and the first violation.
-func exploreLine(mu lineMutant) (states int, violation string) {
-	all, numbers, before := []lineState{{}}, map[lineState]int{{}: 0}, [][]int{nil}
+func exploreLine(r lineRules) (states int, violation string) {
+	var start lineState
+	for n := r.replay; n > 0 && n < lineMessages; n++ {
+		start.messages[n] = messageIsUnsent
+	}
+	all, numbers, before := []lineState{start}, map[lineState]int{start: 0}, [][]int{nil}
 	var finishing []int
 	for n := 0; n < len(all); n++ {
 		s := all[n]
-		var next []lineState
+		next := s.events(r)
 		for i := range s.workers {
-			moves, overtakes := s.moves(i, mu)
+			moves, overtakes := s.moves(i, r)
 			if next = append(next, moves...); overtakes {
 				return len(all), taskOvertakes
 			}
 		}
-		// The first message may expire, unless a worker has it locked or has started its task.
-		locked := slices.ContainsFunc(s.workers[:], func(w lineWorker) bool { return w.next != lineReceives && w.task == 0 })
-		if expired := s; !locked && s.claims[0] == claimIsMissing {
-			expired.messages[0] = messageHasLeft
-			next = append(next, expired)
-		}
-		if s.messages == [lineTasks]lineMessage{messageHasLeft, messageHasLeft, messageHasLeft} {
+		if s.messages == [lineMessages]lineMessage{messageHasLeft, messageHasLeft, messageHasLeft} {
 			finishing = append(finishing, n)
 		}
 		for _, to := range next {
@@ -218,21 +328,27 @@ func exploreLine(mu lineMutant) (states int, violation string) {
 	return len(all), ""
 }
 
-// The tasks of a line call in order, and can always finish (exclusive/O2, exclusive/O3, exclusive/O4, exclusive/O5, exclusive/O6).
+// The tasks of a line call in order, and can always finish (exclusive/O2, exclusive/O3, exclusive/O4, exclusive/O5, exclusive/O6,
+// exclusive/O11, exclusive/O13).
 func TestOrder_HoldsInEveryInterleaving(t *testing.T) {
-	states, violation := exploreLine(lineMutant{})
-	if t.Logf("%d states", states); violation != "" {
-		t.Error(violation)
+	for name, rules := range lineScenarios {
+		states, violation := exploreLine(rules)
+		if t.Logf("%s: %d states", name, states); violation != "" {
+			t.Errorf("%s: %s", name, violation)
+		}
 	}
 }
 
 func TestOrder_SearchCatchesMutants(t *testing.T) {
-	for mu, want := range map[lineMutant]string{
+	for mutant, want := range map[lineRules]string{
 		{skipsSurvey: true}: taskOvertakes, {copiesAtOnce: true}: taskOvertakes, {trustsFirstRead: true}: taskOvertakes,
 		{writesBlindly: true}: taskOvertakes, {deletesLine: true}: taskOvertakes, {neverPeeks: true}: lineIsBlocked,
+		{replay: 2, keepsOldEntry: true}: taskOvertakes, {replay: 2, keepsOldKey: true}: taskOvertakes,
+		{replay: 1, skipsHolder: true}: taskOvertakes, {replay: 1, copiesReplay: true}: taskOvertakes,
+		{returns: true, runsReturned: true}: taskOvertakes,
 	} {
-		if _, violation := exploreLine(mu); violation != want {
-			t.Errorf("%+v: got %q, want %q", mu, violation, want)
+		if _, violation := exploreLine(mutant); violation != want {
+			t.Errorf("%+v: got %q, want %q", mutant, violation, want)
 		}
 	}
 }

@@ -252,6 +252,21 @@ var exclusiveMutants = []mutant{
 		"../test/order.TestOrdered_KeepsTheOrderOfABulkReplay",
 	},
 	{
+		"O13", "a replay takes the key that it had freed", "core/exclusive/order.go",
+		`if d.Holder == own.Task {`, `if false {`,
+		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
+	},
+	{
+		"O13", "a replay keeps its old entry in a page", "core/exclusive/order.go",
+		`at := d.findPage(was); at >= 0`, `at := d.findPage(was); false`,
+		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
+	},
+	{
+		"O13", "a replay gives up a key that it has kept", "core/exclusive/order.go",
+		`err != nil || !Free(key, stored)`, `err != nil || stored == nil`,
+		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
+	},
+	{
 		"O11", "a resubmitted dead letter overtakes", "core/exclusive/order_turn.go",
 		`return c, LostPlace(c), nil`, `return c, false, nil`,
 		"../test/order.TestOrdered_RejectsAResubmitThatCouldOverwrite",

@@ -41,7 +41,8 @@ type market struct {
 	bus          *azservicebus.Client
 	subscription bool
 	configure    func(*oneeffect.Config)
-	stops        map[string]func() // by worker
+	options      []oneeffect.Option // of "list"
+	stops        map[string]func()  // by worker
 	started      int
 
 	mu       sync.Mutex
@@ -93,12 +94,12 @@ func (m *market) newWorker() (w *oneeffect.Worker, id string) {
 		}
 		time.Sleep(20 * time.Millisecond)
 		return true, m.apply(t)
-	}, oneeffect.WithOrdered(func(l listing) string {
+	}, append(slices.Clone(m.options), oneeffect.WithOrdered(func(l listing) string {
 		if l.Seller == "panic" {
 			panic("no seller")
 		}
 		return l.Seller
-	}))
+	}))...)
 	oneeffect.Handle(w, "other", idempotent, func(context.Context, oneeffect.Task[listing]) (bool, error) { return true, nil })
 	return w, id
 }

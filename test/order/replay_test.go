@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"oneeffect"
+	"oneeffect/emulator/control"
 	"oneeffect/internal/taskctl/cli"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
@@ -46,6 +49,44 @@ func TestOrdered_KeepsTheOrderOfABulkReplay(t *testing.T) {
 				}
 				m.burst(6, 5, 5)
 				m.want(10*time.Second, 6, upTo(5)...)
+			})
+		})
+	}
+}
+
+// A failed task that its key's item still names gets no earlier place from that (exclusive/O13).
+func TestOrdered_ReplayIgnoresItsOldPlace(t *testing.T) {
+	refuse := func(listing) error { return oneeffect.Permanent(errors.New("refused")) }
+	t.Run("as the last holder", func(t *testing.T) {
+		inMarket(t, false, func(m *market) {
+			const sellers = 20
+			m.start(3)
+			m.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: http.StatusServiceUnavailable})
+			m.fail(refuse)
+			m.burst(sellers, 0, 4)
+			time.Sleep(time.Minute)
+			m.fail(nil)
+			m.stopAll() // so that the replays arrive together
+			m.taskctl("dead-letters replay --all --out-of-order --reason mended")
+			m.start(3)
+			m.want(time.Minute, sellers, upTo(4)...)
+		})
+	})
+	for name, waiters := range map[string]int{"as a waiter": 8, "in a page": 100} {
+		t.Run(name, func(t *testing.T) {
+			inMarket(t, false, func(m *market) {
+				m.options = []oneeffect.Option{oneeffect.WithAttempts(1), oneeffect.WithDeadline(time.Minute)}
+				m.start(3)
+				m.fail(func(listing) error { return errors.New("no response") })
+				m.burst(1, 0, waiters)
+				time.Sleep(5 * time.Minute)
+				m.wantDeadLetters(waiters + 1)
+				m.fail(nil)
+				for _, n := range []int{waiters, waiters / 2, 1, 0} { // task 0 has kept the key
+					m.taskctl(fmt.Sprint("dead-letters replay s0-", n, " --out-of-order --reason mended"))
+					time.Sleep(5 * time.Second)
+				}
+				m.want(2*time.Minute, 1, 0, waiters, waiters/2, 1)
 			})
 		})
 	}

@@ -78,8 +78,13 @@ func (i *Item) find(own Entry) int {
 	if at >= 0 || own.Seq > 0 && !i.hasEntered(own.Position) {
 		return at
 	}
+	return i.findPage(own.Position)
+}
+
+// findPage returns the index of the page that should have the entry at p, or -1.
+func (i *Item) findPage(p Position) int {
 	for at, e := range slices.Backward(i.Line) {
-		if isPage(e) && !own.before(e.Position) && own.At <= e.Until {
+		if isPage(e) && !p.before(e.Position) && p.At <= e.Until {
 			return at
 		}
 	}
@@ -127,9 +132,7 @@ func (d *draft) enterOriginals(originals []Entry) {
 		if d.hasEntered(e.Position) {
 			continue
 		}
-		if e.Task != d.Holder {
-			d.insert(e)
-		}
+		d.insert(e) // even the holder's, which may have failed, and returns as a replay
 		d.Through = append(slices.DeleteFunc(d.Through, func(t Position) bool { return t.Source == e.Source }), e.Position)
 		d.changed = true
 	}

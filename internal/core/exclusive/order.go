@@ -239,6 +239,40 @@ func (k *Keys) join(ctx context.Context, c *claim.Claim, a *arrival, now time.Ti
 	})
 }
 
+// dropOldPlace removes from a key's item what a task that frees the key has left there: its name as the holder, and its entries
+// whose messages have left. They would count again once a replay has reopened its claim (O13). own is the replay's entry, and
+// was the position of its dead letter.
+func (k *Keys) dropOldPlace(ctx context.Context, key string, own Entry, was Position, now time.Time) error {
+	return k.withOriginals(ctx, key, &arrival{}, func(ctx context.Context, _ []Entry, _ bool) error {
+		item, err := k.Store.Read(ctx, key, true)
+		d := newDraft(key, item, now)
+		if at := d.findPage(was); at >= 0 {
+			err = k.unpack(ctx, d, at)
+		}
+		entries := len(d.Line)
+		d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool {
+			present := e.Task != own.Task || e.Position == own.Position || err != nil
+			if source := k.sourceNamed(e.Source); !present && source != nil {
+				present, err = source.has(ctx, e.Position, now)
+			}
+			return !present
+		})
+		if d.Holder == own.Task {
+			d.Holder, d.Since = "", now
+		} else if len(d.Line) == entries {
+			return err
+		}
+		var stored *claim.Stored
+		if err == nil {
+			stored, err = k.Claims.StoredOnPrimary(ctx, own.Task) // after the item and the peeks (X2, O6)
+		}
+		if err != nil || !Free(key, stored) {
+			return err
+		}
+		return k.save(ctx, d)
+	})
+}
+
 // Tidy removes the entries that are gone from the front of a key's line, and deletes the item if that leaves neither a holder
 // nor a line. Otherwise only the key's next task would do so, which may never come. It does nothing if the item changes meanwhile.
 func (k *Keys) Tidy(ctx context.Context, key string, now time.Time) (err error) {

@@ -23,7 +23,7 @@ type Identify func(delivery.Delivery) (key string, e Entry)
 func (t *Turn) Ordered() bool { return t.declared() && t.Handler.Ordered }
 
 // Survey accounts for the messages that precede that of an ordered task (O2). key and own are the results of identify for
-// that message. After an error, it must stay locked.
+// that message. A replay out of order also drops its task's old place (O13). After an error, the message must stay locked.
 func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Identify) error {
 	d := t.Delivery
 	a := &arrival{Entry: own, source: t.Keys.sourceOf(d)}
@@ -35,7 +35,10 @@ func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Ident
 	if key == "" {
 		return nil
 	}
-	return a.source.survey(ctx, d, key, identify)
+	if err := a.source.survey(ctx, d, key, identify); err != nil || !d.OutOfOrder() {
+		return err
+	}
+	return t.Keys.dropOldPlace(ctx, key, a.Entry, carriedPosition(d), d.BrokerNow())
 }
 
 // awaitInLine is the rest of Await for an ordered task.
