@@ -253,6 +253,32 @@ func TestWorker_TakesItsIdentityFromTheLastRelease(t *testing.T) {
 	})
 }
 
+// Staging has shared production's consumer on 0.8.0, and upgrades first. The advice ends that, and repeats no effect.
+func TestWorker_SeparatesNamespacesThatTheLastReleaseHasShared(t *testing.T) {
+	inShop(t, func(s *shop) {
+		const production, staging = "bus.example", "staging.example"
+		s.released("orders", "ship", ".body.ID", false)
+		s.namespace = staging
+		s.released("orders", "ship", ".body.ID", false)
+		s.shipped()
+
+		s.namespace = production
+		s.follow(s.refused("--same-namespace | -consumer & mark-done"), "--same-namespace")
+		stop := s.deploy()
+		s.send("orders", order{ID: "2"})
+
+		const mark = "mark-done 1 --queue orders --consumer staging --message-type ship --reason r"
+		s.namespace = staging
+		s.taskctl(mark, command.ExitUsage, "namespace")
+		s.deploy(consumer("staging"))
+		s.taskctl(mark, command.ExitOK, "consumer & staging | marked & 1")
+		stop() // both namespaces are one emulator, so only staging's worker may receive
+		s.send("orders", order{ID: "1"})
+		s.send("orders", order{ID: "2"})
+		s.wantEffects("1 2 2")
+	})
+}
+
 func TestWorker_ObeysTheMarkRecordOfTheLastRelease(t *testing.T) {
 	inShop(t, func(s *shop) {
 		claims, err := s.CosmosSDK("released").NewContainer("oneeffect", "claims")

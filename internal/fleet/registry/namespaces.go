@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// SharedClaimsRemedy is the advice for an operator when workers on two Service Bus namespaces use the same
-// database and consumer name, and so share their claims.
-const SharedClaimsRemedy = "unless one namespace replaces the other, give the newer deployment its own -cosmos-database or -consumer; " +
-	"it then remembers no key, so first let its open tasks end, and pass the keys that may be resent to taskctl mark-done"
+// SharedClaimsRemedy is the advice for an operator when workers on two Service Bus namespaces have used the same
+// database and consumer name, and so share their claims. A new consumer remembers no key, hence the order of the steps.
+const SharedClaimsRemedy = "if they are separate deployments, such as staging and production, give one a consumer of its own, in this order: " +
+	"(1) stop its producer, and let its tasks end; (2) deploy it with -consumer NEW; " +
+	"(3) connect taskctl to its namespace, and give taskctl mark-done --consumer NEW every key that its producer may resend, or those run again; (4) start its producer. " +
+	"The other deployment still remembers those keys, so do the same for that one if its producer may use them too"
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.
 // It retains a non-standard port, because the port distinguishes two emulators.

@@ -18,7 +18,7 @@ func TestDoctor_WarnsOfAConsumerInTwoNamespaces(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	s.register("w3", registry.Setup{Queue: "orders", Format: "json", Consumer: "orders", Namespace: "test.example"})
-	s.expect(t, "doctor", command.ExitOK, "orders & namespaces & live.example & test.example", "-cosmos-database & mark-done")
+	s.expect(t, "doctor", command.ExitOK, "orders & namespaces & live.example & test.example", "-consumer & mark-done")
 }
 
 func TestDoctor_WarnsOfDifferentRetryQueues(t *testing.T) {

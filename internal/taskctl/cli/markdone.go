@@ -177,7 +177,8 @@ func (t *target) markSetup(op *queues.Source, given decoder.Options) (registry.S
 	}
 	switch difference := fmt.Sprintf("the workers of %s have registered %s", t.source.Entity(), strings.Join(differing, ", and ")); {
 	case t.hasLiveWorker(op.Fleet):
-		return setup, command.Usage(errors.New(difference), "nothing was marked: omit those flags, or stop the workers")
+		return setup, command.Usage(errors.New(difference), "nothing was marked: if the marks are for those workers, omit those flags, or stop the workers; "+
+			"for another deployment, start its workers first, and connect taskctl to its namespace")
 	case len(current) > 0:
 		op.Warn(difference + ": the marks are for a worker with your flags")
 	case !t.changed("type-from"):

@@ -131,16 +131,26 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 			id.Consumer, id.Account, account, o.acceptCommand(fleet, endpoint, "--restored"), o.acceptCommand(fleet, endpoint, "--moved")))
 	}
 	if id.OtherNamespace(d.Namespace) {
-		all = append(all, fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-			"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own. If it has run before, let its open tasks end first, and pass the keys that may be resent to taskctl mark-done, or they run again.\n"+
-			"  If it gets the same producer's messages, or has already run under this consumer and must keep its keys, connect taskctl to %[3]s and run: %s\n"+
-			"  Then give any separate deployment in the other namespace a -consumer of its own.\n"+drainOld,
-			id.Consumer, strings.Join(id.Namespaces, " and "), d.Namespace, o.acceptCommand(fleet, "--same-namespace")))
+		all = append(all, o.otherNamespace(id, fleet, d.Namespace))
 	}
 	if handlers := id.Differing(d.Types, d.Reading()); len(handlers) > 0 {
 		all = append(all, o.otherReading(id, fleet, handlers, d.Reading()))
 	}
 	return all
+}
+
+// otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
+// the consumer has their keys, so a new one is not the way to start.
+func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
+	recorded := strings.Join(id.Namespaces, " and ")
+	accept := fmt.Sprintf("connect taskctl to %s and run: %s", own, o.acceptCommand(fleet, "--same-namespace"))
+	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
+		return fmt.Sprintf("consumer %q has run in the Service Bus namespace %s, and also in %s, so each drops the other's keys as duplicates.\n"+
+			"  To continue as before, %s\n  Then, %s", id.Consumer, own, recorded, accept, registry.SharedClaimsRemedy)
+	}
+	return fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
+		"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own, or keep the one that it has had.\n"+
+		"  If it gets the same producer's messages, or has already run under this consumer, %s\n"+drainOld, id.Consumer, recorded, own, accept)
 }
 
 // otherReading describes the difference of handlers that may not run with the flags "own".
