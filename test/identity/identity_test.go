@@ -253,7 +253,8 @@ func TestWorker_TakesItsIdentityFromTheLastRelease(t *testing.T) {
 	})
 }
 
-// Staging has shared production's consumer on 0.8.0, and upgrades first. The advice ends that, and repeats no effect.
+// Two namespaces have shared a consumer on 0.8.0. The one that upgrades last is refused, and separates with a backlog, while the
+// other runs. Its resend repeats nothing, and its order with the other's key runs.
 func TestWorker_SeparatesNamespacesThatTheLastReleaseHasShared(t *testing.T) {
 	inShop(t, func(s *shop) {
 		const production, staging = "bus.example", "staging.example"
@@ -261,21 +262,37 @@ func TestWorker_SeparatesNamespacesThatTheLastReleaseHasShared(t *testing.T) {
 		s.namespace = staging
 		s.released("orders", "ship", ".body.ID", false)
 		s.shipped()
-
-		s.namespace = production
-		s.follow(s.refused("--same-namespace | -consumer & mark-done"), "--same-namespace")
-		stop := s.deploy()
-		s.send("orders", order{ID: "2"})
-
-		const mark = "mark-done 1 --queue orders --consumer staging --message-type ship --reason r"
-		s.namespace = staging
-		s.taskctl(mark, command.ExitUsage, "namespace")
-		s.deploy(consumer("staging"))
-		s.taskctl(mark, command.ExitOK, "consumer & staging | marked & 1")
-		stop() // both namespaces are one emulator, so only staging's worker may receive
+		s.released("orders", "ship", ".body.ID", true)
 		s.send("orders", order{ID: "1"})
 		s.send("orders", order{ID: "2"})
-		s.wantEffects("1 2 2")
+
+		s.namespace = production
+		_, mark, _ := strings.Cut(s.refused("mark-done & -consumer NEW"), ": taskctl ")
+		mark, _, _ = strings.Cut(mark, ",")
+		mark = strings.NewReplacer("NEW", "production", "TYPE", "ship", "--file KEYS", "2").Replace(mark)
+		s.namespace = staging
+		s.taskctl(mark, command.ExitUsage, "namespace")
+		s.namespace = production
+		s.taskctl(mark, command.ExitOK, "consumer & production | marked & 1")
+		s.deploy(consumer("production"))
+		s.wantEffects("1 1")
+	})
+}
+
+// A worker that has lost its -consumer exits, also if the default consumer has run there before (registry/I1).
+func TestWorker_ExitsWithoutItsConsumer(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.deploy()()
+		s.deploy(consumer("unused"))()
+		s.deploy()()
+		s.shipped(consumer("staging"))
+		s.send("orders", order{ID: "1"})
+		s.refused("-consumer 'staging' | -consumer 'orders'")
+		s.deploy(consumer("staging"))()
+		s.taskctl("mark-done 1 --queue orders --consumer orders --message-type ship --reason r", command.ExitOK, "marked & 1")
+		s.shipped(consumer("orders"))
+		s.shipped()
+		s.wantEffects("1")
 	})
 }
 

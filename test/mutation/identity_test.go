@@ -13,6 +13,11 @@ var identityMutants = []mutant{
 		"../test/identity.TestWorker_ExitsWithOtherFlags",
 	},
 	{
+		"I1", "a worker starts although it has lost its consumer", "tasks/queues/identity.go",
+		`if last == "" {`, `if last != "" {`,
+		"../test/identity.TestWorker_ExitsWithoutItsConsumer",
+	},
+	{
 		"I2", "new ids are accepted beside a live worker", "tasks/queues/accept.go",
 		`if w.Live(fleet.Now) && w.Reading() != next`, `if false && w.Reading() != next`,
 		"../test/identity.TestAccept_NewIDsNeedAnIdleConsumer",

@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// SharedClaimsRemedy is the advice for an operator when workers on two Service Bus namespaces have used the same
-// database and consumer name, and so share their claims. A new consumer remembers no key, hence the order of the steps.
-const SharedClaimsRemedy = "if they are separate deployments, such as staging and production, give one a consumer of its own, in this order: " +
-	"(1) stop its producer, and let its tasks end; (2) deploy it with -consumer NEW; " +
-	"(3) connect taskctl to its namespace, and give taskctl mark-done --consumer NEW every key that its producer may resend, or those run again; (4) start its producer. " +
-	"The other deployment still remembers those keys, so do the same for that one if its producer may use them too"
+// SeparationSteps is the advice for a deployment that has shared a consumer, and so its claims, with one in another Service Bus
+// namespace. source has taskctl's flags for its queue or subscription. A new consumer remembers no key, so the marks come first.
+func SeparationSteps(source string) string {
+	return "(1) let its started tasks end on the release and consumer that it has, so that no retry or dead letter is left, and stop its workers; " +
+		"(2) connect taskctl to its namespace, and mark the keys that its downstream has applied, or their resends run again: " +
+		"taskctl mark-done " + source + " --consumer NEW --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none; " +
+		"(3) only then deploy it with -consumer NEW. The old consumer still drops those keys, so do the same for the other deployment if its producer may use them too"
+}
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.
 // It retains a non-standard port, because the port distinguishes two emulators.
@@ -85,6 +87,20 @@ func (r Record) In(namespace string, now time.Time) Record {
 // deployment may be scaled to zero.
 func (f Fleet) Namespaces(consumer string) []string {
 	return namespacesOf(slices.DeleteFunc(f.Everywhere().withCurrentConsumer(), func(r Registration) bool { return r.Consumer != consumer }))
+}
+
+// OtherConsumer returns the consumer under which a worker's handlers last ran on its source and in its namespace, or "" if
+// that may be the worker's own.
+func (f Fleet) OtherConsumer(worker Setup) (other string) {
+	for _, r := range f.Everywhere().withCurrentConsumer() {
+		if r.Namespace != worker.Namespace || r.Source() != worker.Source() || !slices.ContainsFunc(r.Types, func(name string) bool { return slices.Contains(worker.Types, name) }) {
+			continue
+		}
+		if other = r.Consumer; other == worker.Consumer {
+			return ""
+		}
+	}
+	return other
 }
 
 // withCurrentConsumer returns the registrations that have a namespace, except those whose

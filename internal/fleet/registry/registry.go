@@ -10,7 +10,8 @@
 //	I1  A worker with handlers does not register, receive or start a task until it has read its consumer's identity. It
 //	    exits if its account, its namespace or a handler's -format, -key or -type-from differs. Those flags change freely
 //	    only while the consumer has no claim, schedule or live worker. The first worker of a default consumer exits if
-//	    a consumer outside its process has one of its handlers.
+//	    a consumer outside its process has one of its handlers. A later one exits if those last ran under another
+//	    consumer with claims, on its source and in its namespace.
 //	I2  Flags that give messages new ids are accepted only while no task of their handlers is open, and no worker with
 //	    the old flags is live. A -type-from is removed only if the handler may already run without it.
 //	I3  A restore is accepted only while no worker runs on the restored account. Every open task has failed, and every

@@ -107,6 +107,12 @@ func (t *target) markDone(ctx context.Context, given decoder.Options, r queues.M
 	if err != nil {
 		return err
 	}
+	if _, own := op.Records.Connections(); own != "" { // another deployment's workers do not read these marks
+		consumer := op.ConsumerName()
+		op.Fleet.Registrations = slices.DeleteFunc(slices.Clone(op.Fleet.Registrations), func(r registry.Registration) bool {
+			return r.Namespace != "" && r.Namespace != own && r.Consumer != consumer
+		})
+	}
 	if r.Setup, err = t.markSetup(op, given); err != nil {
 		return err
 	}
@@ -178,7 +184,7 @@ func (t *target) markSetup(op *queues.Source, given decoder.Options) (registry.S
 	switch difference := fmt.Sprintf("the workers of %s have registered %s", t.source.Entity(), strings.Join(differing, ", and ")); {
 	case t.hasLiveWorker(op.Fleet):
 		return setup, command.Usage(errors.New(difference), "nothing was marked: if the marks are for those workers, omit those flags, or stop the workers; "+
-			"for another deployment, start its workers first, and connect taskctl to its namespace")
+			"for another deployment, connect taskctl to its namespace")
 	case len(current) > 0:
 		op.Warn(difference + ": the marks are for a worker with your flags")
 	case !t.changed("type-from"):

@@ -49,8 +49,8 @@ type Deployment struct {
 // since is when the consumer's workers began to receive from the source, or zero.
 func (o *Source) Join(ctx context.Context, d Deployment) (since time.Time, err error) {
 	err = o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
-		if id.Adopt(fleet); len(id.Handlers) == 0 && id.Marked == nil && o.Consumer == "" {
-			if err := o.checkNew(ctx, d, fleet); err != nil {
+		if id.Adopt(fleet); o.Consumer == "" {
+			if err := o.checkDefault(ctx, d, id, fleet); err != nil {
 				return err
 			}
 		}
@@ -111,12 +111,17 @@ func differs(differences []string) error {
 	return fmt.Errorf("%w:\n%s", ErrIdentity, strings.Join(differences, "\n"))
 }
 
-// acceptCommand returns the taskctl accept for the source's consumer.
-func (o *Source) acceptCommand(fleet registry.Fleet, flags ...string) string {
+// sourceFlags returns the flags that name the source in a command without --retry-queue.
+func (o *Source) sourceFlags() string {
 	from := o.From
 	from.RetryQueue = ""
-	words := []string{"taskctl accept", from.Flags()}
-	if o.ConsumerName() != from.Consumer() || slices.ContainsFunc(fleet.Everywhere().Of(from.Entity()), func(r registry.Registration) bool { return r.Consumer != o.ConsumerName() }) {
+	return from.Flags()
+}
+
+// acceptCommand returns the taskctl accept for the source's consumer.
+func (o *Source) acceptCommand(fleet registry.Fleet, flags ...string) string {
+	words := []string{"taskctl accept", o.sourceFlags()}
+	if o.ConsumerName() != o.From.Consumer() || slices.ContainsFunc(fleet.Everywhere().Of(o.From.Entity()), func(r registry.Registration) bool { return r.Consumer != o.ConsumerName() }) {
 		words = append(words, "--consumer", registry.Quote(o.ConsumerName()))
 	}
 	return strings.Join(slices.Concat(words, flags, []string{"--reason TEXT"}), " ")
@@ -140,17 +145,16 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 }
 
 // otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
-// the consumer has their keys, so a new one is not the way to start.
+// the consumer has their keys, which a new one must get first.
 func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
-	recorded := strings.Join(id.Namespaces, " and ")
-	accept := fmt.Sprintf("connect taskctl to %s and run: %s", own, o.acceptCommand(fleet, "--same-namespace"))
+	separate := "set a -consumer (Config.Consumer) of its own."
 	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
-		return fmt.Sprintf("consumer %q has run in the Service Bus namespace %s, and also in %s, so each drops the other's keys as duplicates.\n"+
-			"  To continue as before, %s\n  Then, %s", id.Consumer, own, recorded, accept, registry.SharedClaimsRemedy)
+		separate = "give it a consumer of its own. It has run under this one, so keep to this order: " + registry.SeparationSteps(o.sourceFlags()) + "."
 	}
 	return fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-		"  For a separate deployment, such as staging, set a -consumer (Config.Consumer) of its own, or keep the one that it has had.\n"+
-		"  If it gets the same producer's messages, or has already run under this consumer, %s\n"+drainOld, id.Consumer, recorded, own, accept)
+		"  For a separate deployment, such as staging beside production, %s\n"+
+		"  Only if both get the same producer's messages, connect taskctl to %[3]s and run: %[5]s\n"+drainOld,
+		id.Consumer, strings.Join(id.Namespaces, " and "), own, separate, o.acceptCommand(fleet, "--same-namespace"))
 }
 
 // otherReading describes the difference of handlers that may not run with the flags "own".
@@ -226,6 +230,25 @@ func (o *Source) storedSchedules(ctx context.Context, id *registry.Identity) (ma
 		}
 	}
 	return all, nil
+}
+
+// checkDefault rejects a worker that states no consumer, if its handlers have run under another. The flag may have been lost,
+// as in a rollback.
+func (o *Source) checkDefault(ctx context.Context, d Deployment, id *registry.Identity, fleet registry.Fleet) error {
+	if len(id.Handlers) == 0 && id.Marked == nil {
+		return o.checkNew(ctx, d, fleet)
+	}
+	last := fleet.OtherConsumer(d.Setup)
+	if last == "" {
+		return nil
+	}
+	if unused, err := o.Records.LacksClaims(ctx, last); unused || err != nil {
+		return err
+	}
+	return differs([]string{fmt.Sprintf("the last workers of this source had -consumer %s, and this one has none, so a resend of their messages would repeat its effect.\n"+
+		"  To continue their work, set -consumer %[1]s (Config.Consumer in Go)\n"+
+		"  If that value was a mistake, let its tasks end, stop its workers, give taskctl mark-done --consumer %s the keys that it has applied, and set -consumer %[2]s",
+		registry.Quote(last), registry.Quote(d.Consumer))})
 }
 
 // checkNew rejects the first worker of a default consumer if it may continue another's work, as on a queue that
