@@ -274,8 +274,11 @@ func TestWorker_SeparatesNamespacesThatTheLastReleaseHasShared(t *testing.T) {
 		s.taskctl(mark, command.ExitUsage, "namespace")
 		s.namespace = production
 		s.taskctl(mark, command.ExitOK, "consumer & production | marked & 1")
-		s.deploy(consumer("production"))
+		s.deploy(consumer("production"))()
 		s.wantEffects("1 1")
+		if refusal := s.refused("-consumer 'production'"); strings.Contains(refusal, "mark-done") {
+			t.Errorf("the error offers marks under the other deployment's consumer: %s", refusal)
+		}
 	})
 }
 

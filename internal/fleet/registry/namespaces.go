@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// SeparationSteps is the advice for a deployment that has shared a consumer, and so its claims, with one in another Service Bus
-// namespace. source has taskctl's flags for its queue or subscription. A new consumer remembers no key, so the marks come first.
+// SeparationSteps is the advice for deployments in two Service Bus namespaces that have shared a consumer, and so its claims.
+// source has taskctl's flags for their queue or subscription. A new consumer remembers no key, so the marks come first.
 func SeparationSteps(source string) string {
-	return "(1) let its started tasks end on the release and consumer that it has, so that no retry or dead letter is left, and stop its workers; " +
-		"(2) connect taskctl to its namespace, and mark the keys that its downstream has applied, or their resends run again: " +
-		"taskctl mark-done " + source + " --consumer NEW --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none; " +
-		"(3) only then deploy it with -consumer NEW. The old consumer still drops those keys, so do the same for the other deployment if its producer may use them too"
+	return "the shared consumer drops every key that either has used, so give each a consumer of its own, or only one if their producers never use the same key. For each, in this order: " +
+		"(1) stop its workers. If it has a retry or a dead letter, first stop its producer, and end that task with the release and consumer that started it; " +
+		"those workers still drop queued orders with the other's keys, so check these in its downstream, and resend them at the end. " +
+		"(2) Connect taskctl to its namespace, and mark the keys that its downstream has applied, or their resends run again: " +
+		"taskctl mark-done " + source + " --consumer NEW --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none. " +
+		"(3) Deploy it with -consumer NEW, and keep that flag in a rollback"
 }
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.

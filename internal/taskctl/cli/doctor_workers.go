@@ -24,7 +24,7 @@ func (d *deployment) addRegistered(fleet registry.Fleet, source string) {
 			detail := fmt.Sprintf("consumer %s is registered from the namespaces %s; as a result, a key that one has processed is a duplicate in the other", consumer, strings.Join(hosts, " and "))
 			from := sourceOf(fleet.Current(source)[0].Setup)
 			from.RetryQueue = ""
-			d.warn(plain(source), plain(detail), "if they are separate deployments, such as staging and production, give one a consumer of its own, in this order: "+registry.SeparationSteps(plain(from.Flags())))
+			d.warn(plain(source), plain(detail), "if they are separate deployments, such as staging and production, "+registry.SeparationSteps(plain(from.Flags())))
 		}
 	}
 }

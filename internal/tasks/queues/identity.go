@@ -147,12 +147,12 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 // otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
 // the consumer has their keys, which a new one must get first.
 func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
-	separate := "set a -consumer (Config.Consumer) of its own."
+	separate := "give this one a -consumer (Config.Consumer) of its own."
 	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
-		separate = "give it a consumer of its own. It has run under this one, so keep to this order: " + registry.SeparationSteps(o.sourceFlags()) + "."
+		separate = "both have run under this consumer, and " + registry.SeparationSteps(o.sourceFlags()) + "."
 	}
 	return fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
-		"  For a separate deployment, such as staging beside production, %s\n"+
+		"  If they are separate deployments, such as staging and production: %s\n"+
 		"  Only if both get the same producer's messages, connect taskctl to %[3]s and run: %[5]s\n"+drainOld,
 		id.Consumer, strings.Join(id.Namespaces, " and "), own, separate, o.acceptCommand(fleet, "--same-namespace"))
 }
@@ -245,10 +245,12 @@ func (o *Source) checkDefault(ctx context.Context, d Deployment, id *registry.Id
 	if unused, err := o.Records.LacksClaims(ctx, last); unused || err != nil {
 		return err
 	}
-	return differs([]string{fmt.Sprintf("the last workers of this source had -consumer %s, and this one has none, so a resend of their messages would repeat its effect.\n"+
-		"  To continue their work, set -consumer %[1]s (Config.Consumer in Go)\n"+
-		"  If that value was a mistake, let its tasks end, stop its workers, give taskctl mark-done --consumer %s the keys that it has applied, and set -consumer %[2]s",
-		registry.Quote(last), registry.Quote(d.Consumer))})
+	text := fmt.Sprintf("the last workers of this source had -consumer %s, and this one has none, so a resend of their messages would repeat its effect.\n"+
+		"  To continue their work, set -consumer %[1]s (Config.Consumer in Go)", registry.Quote(last))
+	if slices.Equal(id.Namespaces, []string{d.Namespace}) { // otherwise the marks could drop another deployment's orders
+		text += fmt.Sprintf("\n  If that value was a mistake, let its tasks end, stop its workers, give taskctl mark-done --consumer %s the keys that it has applied, and set -consumer %[1]s", registry.Quote(d.Consumer))
+	}
+	return differs([]string{text})
 }
 
 // checkNew rejects the first worker of a default consumer if it may continue another's work, as on a queue that
