@@ -99,4 +99,12 @@ var exclusiveHistoryMutants = []promiseMutant{
 		invariants: only + "INLINE", description: "an ordered task takes a free key although an earlier one waits", file: "core/exclusive/order.go",
 		original: `s.Blocker, err = k.clearFront(ctx, d, own, now)`, replacement: `_, err = k.clearFront(ctx, d, own, now)`,
 	}, "listings"},
+	{mutant{
+		invariants: only + "INLINE", description: "an ordered task is replayed although it has lost its place", file: "core/exclusive/order_turn.go",
+		original: `return c, LostPlace(c), nil`, replacement: `return c, false, nil`,
+	}, "listings"},
+	{mutant{
+		invariants: only + "INLINE", description: "replays out of order race for their key", file: "core/delivery/order.go",
+		original: `return strings.HasPrefix(d.MessageID, "replay/")`, replacement: `return false`,
+	}, "listings"},
 }

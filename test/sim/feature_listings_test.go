@@ -1,10 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -18,12 +21,14 @@ import (
 )
 
 // The feature "listings" sends a series of changes for each of some sellers, each of which is an ordered key. The changes
-// have their own queue, workers and downstream.
+// have their own queue, workers, downstream and operator. The downstream rejects some until that operator has seen them.
 const (
 	sellers, lister = "listings", "lister" // the feature and its queue, and its kind of process
 
 	sendsListings = "a seller's changes are sent"
-	checkInLine   = "INLINE" // the tasks of an ordered key start in the order of their messages (exclusive/O5)
+	// checkInLine checks that the tasks of an ordered key call in the order of their messages (exclusive/O5). A replay has a
+	// later place only if it is out of order (exclusive/O11), and then no earlier one (exclusive/O13).
+	checkInLine = "INLINE"
 
 	listingSellers, listingsEach = 4, 5
 )
@@ -35,12 +40,53 @@ type listingChange struct {
 	N      int
 }
 
+func (c listingChange) id() string { return fmt.Sprint(c.Seller, "-", c.N) }
+
+// listingTask is what has happened to one change.
+type listingTask struct {
+	listingChange
+	// Its place in the line is between these two ticks of the ledger. The second is unknown while a send is unconfirmed.
+	earliest, latest int
+
+	sent, called, applied bool
+	mended                bool // the downstream no longer rejects it
+	moved                 bool // a replay has given it a later place
+	replayedUnaware       bool // an operator's tool that does not know of the order has replayed it
+}
+
 // listingLedger is the downstream of the feature.
 type listingLedger struct {
-	mu      sync.Mutex
-	sent    int
-	calls   []listingChange
-	applied map[listingChange]bool
+	mu    sync.Mutex
+	ticks int
+	tasks map[string]*listingTask // by MessageId
+	calls []listingTask           // as each was at its call
+}
+
+// listingsPlan has the MessageIds of the changes that the downstream rejects.
+type listingsPlan struct{ Rejected []string }
+
+// change calls f with the task of a change, and the next tick. A new task has that tick as its earliest place.
+func (l *listingLedger) change(c listingChange, f func(t *listingTask, tick int)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ticks++; l.tasks == nil {
+		l.tasks = map[string]*listingTask{}
+	}
+	l.tasks[c.id()] = cmp.Or(l.tasks[c.id()], &listingTask{listingChange: c, earliest: l.ticks, latest: math.MaxInt})
+	f(l.tasks[c.id()], l.ticks)
+}
+
+// unapplied returns the changes that are still to be applied, by MessageId.
+func (l *listingLedger) unapplied() map[string]listingTask {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	open := map[string]listingTask{}
+	for id, t := range l.tasks {
+		if !t.applied {
+			open[id] = *t
+		}
+	}
+	return open
 }
 
 func init() {
@@ -51,14 +97,14 @@ func init() {
 	register(feature{
 		name: sellers, chance: 0.07, steady: true, taskless: true, causes: azureFails, stage: stageFaults,
 		excludes: []string{"server-clock-jumps", failover}, // this feature has no operator who sends a lost message again
-		checks:   []string{checkInLine}, counts: []string{sendsListings},
+		checks:   []string{checkInLine}, counts: []string{sendsListings, replaysOutOfOrder, replaysUnaware},
 		generate: (*choice).planListings,
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: sellers})
 		},
 		processes: map[string]func(*simulation, *running){lister: (*simulation).startLister},
 		actions:   map[string]func(*simulation, step){sendsListings: inBackground((*simulation).sendListings)},
-		round:     (*simulation).listingsPending,
+		round:     (*simulation).attendListings,
 		check:     (*simulation).checkListings,
 	})
 }
@@ -73,61 +119,65 @@ func (c *choice) planListings() {
 		if c.oneIn(2) {
 			c.add(step{At: at + c.time(0, 4*second), For: c.time(10*second, 2*time.Minute), Kind: oneOf(c, pauses, kills), Target: oneOf(c, listers...)})
 		}
+		for n := range listingsEach {
+			if p := planning[listingsPlan](c); seller > 0 && c.oneIn(2) {
+				p.Rejected = append(p.Rejected, listingChange{fmt.Sprint("seller", seller), n}.id())
+			}
+		}
 	}
 }
 
 func (s *simulation) sendListings(st step) {
-	l := stateOf[listingLedger](s)
 	for n := range listingsEach {
-		body, _ := json.Marshal(listingChange{st.Target, n}) // such a struct always encodes
-		m := &azservicebus.Message{MessageID: new(fmt.Sprint(st.Target, "-", n)), Subject: new(sellers), Body: body}
-		s.insist("sending "+*m.MessageID, func() bool { return s.tryProduce(sellers, m) })
-		l.mu.Lock()
-		l.sent++
-		l.mu.Unlock()
+		c := listingChange{st.Target, n}
+		s.insist("sending "+c.id(), func() bool { return s.sendListing(c) })
 	}
 	s.count(sendsListings)
 }
 
+// sendListing tries once to send a change, unless that has succeeded.
+func (s *simulation) sendListing(c listingChange) (sent bool) {
+	l := stateOf[listingLedger](s)
+	if l.change(c, func(t *listingTask, _ int) { sent = t.sent }); sent {
+		return true
+	}
+	body, _ := json.Marshal(c) // such a struct always encodes
+	sent = s.tryProduce(sellers, &azservicebus.Message{MessageID: new(c.id()), Subject: new(sellers), Body: body})
+	if sent {
+		l.change(c, func(t *listingTask, tick int) { t.sent, t.latest = true, tick })
+	}
+	return sent
+}
+
 func (s *simulation) startLister(r *running) {
 	l := stateOf[listingLedger](s)
-	list := func(_ context.Context, t oneeffect.Task[listingChange]) (bool, error) {
+	list := func(_ context.Context, task oneeffect.Task[listingChange]) (_ bool, err error) {
 		if s.hub.Isolated(r.id) {
 			return false, errors.New("no response")
 		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		first := !slices.Contains(l.calls, t.Payload)
-		if l.calls = append(l.calls, t.Payload); first && t.Payload.N%2 == 0 {
-			return false, oneeffect.RetryAfter(2*second, nil)
-		}
-		if l.applied == nil {
-			l.applied = map[listingChange]bool{}
-		}
-		l.applied[t.Payload] = true
-		return true, nil
+		l.change(task.Payload, func(t *listingTask, _ int) {
+			switch l.calls = append(l.calls, *t); {
+			case !t.called && t.N%2 == 0:
+				err = oneeffect.RetryAfter(2*second, nil)
+			case !t.mended && slices.Contains(planned[listingsPlan](s.plan).Rejected, t.id()):
+				err = oneeffect.Permanent(errors.New("rejected"))
+			default:
+				t.applied = true
+			}
+			t.called = true
+		})
+		return err == nil, err
 	}
 	s.startConsumer(r, sellers, func(w *oneeffect.Worker) {
 		oneeffect.Handle(w, sellers, idempotentChange, list, oneeffect.WithOrdered(func(c listingChange) string { return "seller:" + c.Seller }))
 	})
 }
 
-// listingsPending reports whether a change is still to be applied. After a dead letter, the rest may wait for an operator.
-func (s *simulation) listingsPending() bool {
-	l := stateOf[listingLedger](s)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.applied) < l.sent && !slices.ContainsFunc(s.hub.Events(0), func(e control.Event) bool { return e.Kind == "dead-lettered" && e.Entity == sellers })
-}
-
 func (s *simulation) checkListings() {
-	s.expect(checkEnds, !s.listingsPending(), "changes of sellers are unfinished")
-	var started []listingChange
-	for _, c := range stateOf[listingLedger](s).calls {
-		if !slices.Contains(started, c) {
-			later := slices.ContainsFunc(started, func(other listingChange) bool { return other.Seller == c.Seller && other.N > c.N })
-			s.expect(checkInLine, !later, "change %d of %s started after a later one", c.N, c.Seller)
-			started = append(started, c)
-		}
+	l := stateOf[listingLedger](s)
+	s.expect(checkEnds, len(l.unapplied()) == 0, "the changes %v are unfinished", slices.Sorted(maps.Keys(l.unapplied())))
+	for n, c := range l.calls {
+		later := slices.IndexFunc(l.calls[:n], func(other listingTask) bool { return other.Seller == c.Seller && other.earliest > c.latest })
+		s.expect(checkInLine, later < 0, "%s calls after %s, whose message is later", c.id(), l.calls[max(later, 0)].id())
 	}
 }
