@@ -183,6 +183,9 @@ func TestWorker_ExitsInAnotherNamespace(t *testing.T) {
 		s.refused("staging.example")
 		s.deploy(consumer("staging"))()
 		s.namespace = "bus.example"
+		if _, out := s.run("doctor --queue orders"); strings.Contains(out, "staging.example") || !strings.Contains(out, "consumer orders") {
+			t.Errorf("production's doctor has the advice for staging, or lacks its own consumer: %s", out)
+		}
 		s.shipped()
 		s.wantEffects("1")
 	})

@@ -75,9 +75,10 @@ type Identity struct {
 
 // Refusal records why a worker has exited at its start. Such a worker never registers.
 type Refusal struct {
-	At     time.Time `json:"at"` // by the clock of Cosmos DB
-	Source string    `json:"source"`
-	Cause  string    `json:"cause"` // with what ends it
+	At        time.Time `json:"at"` // by the clock of Cosmos DB
+	Source    string    `json:"source"`
+	Namespace string    `json:"namespace,omitzero"`
+	Cause     string    `json:"cause"` // with what ends it
 }
 
 // Readings are the values with which one handler runs.

@@ -14,8 +14,12 @@ func SeparationSteps(source string) string {
 		"(1) stop its workers. If it has a retry or a dead letter, first stop its producer, and end that task with the release and consumer that started it; " +
 		"those workers still drop queued orders with the other's keys, so check these in its downstream, and resend them at the end. " +
 		"(2) Connect taskctl to its namespace, and mark the keys that its downstream has applied, or their resends run again: " +
-		"taskctl mark-done " + source + " --consumer NEW --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none. " +
-		"(3) Deploy it with -consumer NEW, and keep that flag in a rollback"
+		MarkCommand(source, "NEW") + ". (3) Deploy it with -consumer NEW, and keep that flag in a rollback"
+}
+
+// MarkCommand returns the command that gives a consumer the keys that another has applied.
+func MarkCommand(source, consumer string) string {
+	return "taskctl mark-done " + source + " --consumer " + consumer + " --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none"
 }
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.

@@ -71,7 +71,7 @@ func (o *Source) Join(ctx context.Context, d Deployment) (since time.Time, err e
 		cause := strings.TrimPrefix(err.Error(), ErrIdentity.Error()+":\n")
 		// The worker's log has the cause too, so an error changes nothing.
 		_ = o.Records.UpdateIdentity(ctx, o.From.Entity(), o.ConsumerName(), func(id *registry.Identity, fleet registry.Fleet) error {
-			id.Refused = registry.Refusal{At: fleet.Now, Source: o.Name(), Cause: message.Clip(cause, maxRefusal)}
+			id.Refused = registry.Refusal{At: fleet.Now, Source: o.Name(), Namespace: d.Namespace, Cause: message.Clip(cause, maxRefusal)}
 			return nil
 		})
 	}
@@ -147,7 +147,7 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 // otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
 // the consumer has their keys, which a new one must get first.
 func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
-	separate := "give this one a -consumer (Config.Consumer) of its own."
+	separate := "give the one in " + own + " a -consumer (Config.Consumer) of its own."
 	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
 		separate = "both have run under this consumer, and " + registry.SeparationSteps(o.sourceFlags()) + "."
 	}
@@ -246,9 +246,11 @@ func (o *Source) checkDefault(ctx context.Context, d Deployment, id *registry.Id
 		return err
 	}
 	text := fmt.Sprintf("the last workers of this source had -consumer %s, and this one has none, so a resend of their messages would repeat its effect.\n"+
-		"  To continue their work, set -consumer %[1]s (Config.Consumer in Go)", registry.Quote(last))
-	if slices.Equal(id.Namespaces, []string{d.Namespace}) { // otherwise the marks could drop another deployment's orders
-		text += fmt.Sprintf("\n  If that value was a mistake, let its tasks end, stop its workers, give taskctl mark-done --consumer %s the keys that it has applied, and set -consumer %[1]s", registry.Quote(d.Consumer))
+		"  If that value was intended, set -consumer %[1]s (Config.Consumer in Go)", registry.Quote(last))
+	shared := slices.ContainsFunc(fleet.OfConsumer(id.Consumer).Registrations, func(r registry.Registration) bool { return r.Namespace != d.Namespace })
+	if !shared && !id.OtherNamespace(d.Namespace) { // otherwise the two deployments would drop each other's keys
+		text += fmt.Sprintf("\n  If it was a mistake, let its tasks end, stop its workers, and mark the keys that it has applied. Then set -consumer %s\n  To mark them, run: %s",
+			registry.Quote(d.Consumer), registry.MarkCommand(o.sourceFlags(), registry.Quote(d.Consumer)))
 	}
 	return differs([]string{text})
 }
@@ -297,6 +299,9 @@ func (o *Source) Identity(ctx context.Context) (IdentityState, error) {
 	id.Adopt(o.Fleet)
 	var caller Deployment
 	caller.Endpoint, caller.Namespace = o.Records.Connections()
+	if slices.ContainsFunc(o.Fleet.Elsewhere, func(r registry.Registration) bool { return r.Namespace == id.Refused.Namespace }) {
+		id.Refused = registry.Refusal{} // that deployment has a consumer of its own, and its advice would harm this one
+	}
 	state := IdentityState{Identity: id, OfCaller: o.differences(&id, o.Fleet, caller)}
 	for _, r := range o.Fleet.OfConsumer(id.Consumer).Of(o.From.Entity()) {
 		if handlers := id.Differing(r.Types, r.Reading()); len(handlers) > 0 && r.Live(o.Fleet.Now) {
