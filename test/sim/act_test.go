@@ -83,6 +83,7 @@ func (pl *player) armFor(s step, slot string) (name string) {
 	pl.armed++
 	rule.Name = fmt.Sprintf("f%d", pl.armed)
 	pl.rules[rule.Name], pl.ruleFeatures[rule.Name] = s.Kind, s.Feature
+	pl.h.detaches[rule.Name] = rule.Do == "detach"
 	if slot != "" {
 		rule.Match.Client = pl.slots[slot].id
 	}

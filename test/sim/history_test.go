@@ -26,6 +26,7 @@ type history struct {
 	faults   map[string]int
 	gone     map[string]uint64 // for each stopped or killed process, the event log's position at that moment
 	lives    map[string]*life  // the lifetime of each worker process; guarded by player.mu
+	detaches map[string]bool   // the names of the fault rules that close a link; guarded by player.mu
 	problems []string          // errors of the simulation itself, or of a process that exited
 }
 
@@ -53,7 +54,7 @@ func (p plan) repeatCommand() string {
 }
 
 func newHistory(p plan) *history {
-	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]uint64{}, lives: map[string]*life{}}
+	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]uint64{}, lives: map[string]*life{}, detaches: map[string]bool{}}
 }
 
 // inBubble starts new emulators in a synctest bubble, where time is virtual, and runs f there.

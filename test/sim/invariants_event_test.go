@@ -239,17 +239,18 @@ func (i *inspection) settled(e *control.Event, id string) {
 	}
 }
 
-// lostLinkAt reports whether a fault has hit a worker's link at the instant of an abandon, and the worker has then
-// connected again. Only the link that delivered a message can release it, so a release under way becomes an abandon
+// lostLinkAt reports whether a fault has closed a worker's link at the instant of an abandon: it was a detach, or the worker
+// has then connected again. Only the link that delivered a message can release it, so a release under way becomes an abandon
 // (servicebus/S1).
 func (i *inspection) lostLinkAt(e *control.Event) bool {
 	faulted := false
 	for _, v := range i.h.events {
 		if v.Service == "servicebus" && v.Client == e.Client && v.At.Equal(e.At) && v.Seq > i.events.delivered[handle(e)] && v.Seq < e.Seq {
-			if faulted && v.Kind == "connected" {
+			hit := v.Kind == "rule-reached" && v.Entity == e.Entity
+			if hit && i.h.detaches[v.Rule] && v.Operation != "send" || faulted && v.Kind == "connected" {
 				return true
 			}
-			faulted = faulted || v.Kind == "rule-reached" && v.Entity == e.Entity
+			faulted = faulted || hit
 		}
 	}
 	return false
