@@ -258,7 +258,7 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"O13", "a replay keeps its old entry in a page", "core/exclusive/order.go",
-		`at := d.findPage(was); at >= 0`, `at := d.findPage(was); false`,
+		`at := d.findPage(letter); at >= 0`, `at := d.findPage(letter); false`,
 		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
 	},
 	{

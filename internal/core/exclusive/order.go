@@ -241,12 +241,12 @@ func (k *Keys) join(ctx context.Context, c *claim.Claim, a *arrival, now time.Ti
 
 // dropOldPlace removes from a key's item what a task that frees the key has left there: its name as the holder, and its entries
 // whose messages have left. They would count again once a replay has reopened its claim (O13). own is the replay's entry, and
-// was the position of its dead letter.
-func (k *Keys) dropOldPlace(ctx context.Context, key string, own Entry, was Position, now time.Time) error {
+// letter is the position that its dead letter had.
+func (k *Keys) dropOldPlace(ctx context.Context, key string, own Entry, letter Position, now time.Time) error {
 	return k.withOriginals(ctx, key, &arrival{}, func(ctx context.Context, _ []Entry, _ bool) error {
 		item, err := k.Store.Read(ctx, key, true)
 		d := newDraft(key, item, now)
-		if at := d.findPage(was); at >= 0 {
+		if at := d.findPage(letter); at >= 0 {
 			err = k.unpack(ctx, d, at)
 		}
 		entries := len(d.Line)
