@@ -12,10 +12,10 @@ endif
 
 GOLANGCI_LINT_VERSION := v2.16.0
 
-# The concurrent code of the services and the library. The gate runs its tests with the race detector, and make check-all runs the others.
+# The concurrent code of the library and the services, except the console's wiring. The gate runs its tests with the race detector, and make check-all runs the others.
 CONCURRENT := . ./client ./outbox ./internal/core/... ./internal/azure/... ./internal/fleet/... ./internal/call/httpcall ./internal/call/yamlhandler ./internal/orchestrator/... \
 	./internal/ui/api ./internal/ui/auth ./internal/ui/dashboard ./internal/tasks/queues ./internal/tasks/overview ./internal/decode/decoder ./internal/wiring \
-	$(addprefix ./internal/wiring/,consolesvc constraints devtool embedded/... orchestratorsvc process projectorsvc telemetry workersvc)
+	$(addprefix ./internal/wiring/,constraints embedded/... orchestratorsvc process projectorsvc telemetry workersvc)
 # These packages start no goroutines of their own, so the race detector would only slow them down.
 SEQUENTIAL := ./docs ./examples/checkout ./examples/signup ./internal ./internal/wiring/constraints ./test/model ./test/mutation
 
@@ -50,7 +50,7 @@ demo: build ## kill a worker after its call and show the recovery (KEEP=1 leaves
 test: ## run the tests, except the long ones of test/long.txt
 	$(GO_TEST) -p=4 -timeout=15m $(SKIP_LONG) ./...
 	$(GO_TEST) -tags=oneeffect_noexporters -run=TestNoExporters ./internal/wiring/telemetry
-	@$(MAKE) --no-print-directory test-sql
+	@$(MAKE) --no-print-directory test-sql PART=quick
 
 lint: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) ## run golangci-lint, which includes go vet, in every module
 	$(LINT) ./...
@@ -81,11 +81,15 @@ test-race: ## run the tests of concurrent code with the race detector (a C compi
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p=3 -timeout=25m $(SKIP_LONG) \
 		$$(go list $(if $(filter concurrent,$(PART)),$(CONCURRENT),./...) | grep -vxF "$$(go list $(SEQUENTIAL) $(if $(filter rest,$(PART)),$(CONCURRENT)))")
 
+# These modules' long tests, which make test leaves to make check-all.
+SQL_LONG := '^(TestCrashes_.*|TestKit_CrashTestFollowsAStepsStart)$$'
+SQL_TEST = $(GO_TEST) -timeout=15m $(if $(filter quick,$(PART)),-skip=$(SQL_LONG)) $(if $(filter long,$(PART)),-run=$(SQL_LONG))
+
 # The cache of test results cannot see that a database has changed.
-test-sql: ## test package sqltx and examples/clinic on SQLite, and on PostgreSQL if TEST_DATABASE_URL is set, as by .ci/postgres
-	cd test/sql && $(GO_TEST) -count=1 -timeout=10m ./...
-	cd examples/clinic && TEST_DATABASE_URL= $(GO_TEST) -timeout=10m ./...
-	cd examples/clinic && if [ -n "$$TEST_DATABASE_URL" ]; then $(GO_TEST) -count=1 -timeout=10m ./...; fi
+test-sql: ## test package sqltx and examples/clinic on SQLite, and on PostgreSQL if TEST_DATABASE_URL is set, as by .ci/postgres (PART=quick or long)
+	cd test/sql && $(SQL_TEST) -count=1 ./...
+	cd examples/clinic && TEST_DATABASE_URL= $(SQL_TEST) ./...
+	cd examples/clinic && if [ -n "$$TEST_DATABASE_URL" ]; then $(SQL_TEST) -count=1 ./...; fi
 
 transfers: ## move money in PostgreSQL through kills, pauses, cut connections, database restarts and switchovers, also behind PgBouncer (SEED=1)
 	cd test/sql && $(GO_TEST) -count=1 -timeout=20m -run='^TestTransfers_' -transfers -transfers-seed=$(or $(SEED),1)

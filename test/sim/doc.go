@@ -35,8 +35,8 @@
 // `make sim` plays 1,000 histories, and `make sim SEEDS=100 FIRST=719` plays 100 from seed 719 on. It
 // prints the counts, and the pairs of features that never acted on the same task. A run of 1,000 or
 // more also fails if a fault, action or check never occurred, and a run of 5,000 or more if it prints
-// any pair. The gate plays seeds 1 to 100. "make check-all" adds 100 derived from the commit, and prints the command that
-// repeats them.
+// any pair. The gate plays seeds 1 to 50. "make check-all" plays 1 to 100 and another 100 derived from the commit, and
+// prints the command that repeats them.
 //
 // A seed does not fix the scheduling of goroutines, so repeat a failed seed until it fails again:
 //
