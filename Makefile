@@ -21,7 +21,8 @@ SEQUENTIAL := ./docs ./examples/checkout ./examples/signup ./internal ./internal
 
 # The tests, the compiler and the linter allocate much and retain little, so rarer collections save CPU time.
 LESS_GC := GOGC=400
-GO_TEST := $(LESS_GC) go test -vet=off
+# With PWD set, Go would not reuse a test's result in another checkout.
+GO_TEST := env -u PWD $(LESS_GC) go test -vet=off
 LINT := $(LESS_GC) GOMEMLIMIT=4GiB '$(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)' run
 SKIP_LONG := -skip="$$(.ci/long skip)"
 
