@@ -13,7 +13,7 @@ import (
 // SourceVersion is the version of this source tree. It is used if Go's build information has no version, as when a
 // replace directive points at a directory. Change it with each release. "oneeffect upgrade" reads this declaration from
 // a source tree, and takes a tree without it for an older release.
-const SourceVersion = "v0.9.0-dev"
+const SourceVersion = "v0.9.0"
 
 // version is set by the linker; see Dockerfile. Users' Dockerfiles name it too, and the linker ignores a name that it
 // does not know, so its symbol does not follow the path of this package.
