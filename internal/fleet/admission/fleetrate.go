@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/core/delivery"
 	"oneeffect/internal/fleet/fleetrate"
 	"oneeffect/internal/message"
 )
@@ -30,28 +31,42 @@ const (
 // fleetLimit is the state of a task type's rate limit across all workers. It is zero if the type has no such limit.
 type fleetLimit struct {
 	tokens   *fleetrate.Tokens
-	claimed  []*permit            // tasks that already hold their claim and wait for a rate-limit token, in order
-	demanded chan struct{}        // signals that a task has started to wait for a rate-limit token
-	series   int                  // see fleetrate.Demand.Series
-	sessions bool                 // a task has arrived in a session
-	endedAt  map[string]time.Time // when the last task of each session ended; old entries are removed
+	claimed  []*permit             // tasks that already hold their claim and wait for a rate-limit token, in order
+	demanded chan struct{}         // signals that a task has started to wait for a rate-limit token
+	series   int                   // see fleetrate.Demand.Series
+	sessions bool                  // a task has arrived in a session
+	ended    map[string]sessionEnd // by session; old entries are removed
+}
+
+// sessionEnd is the end of a session's last task.
+type sessionEnd struct {
+	at   time.Time
+	lock <-chan struct{} // see permit.sessionLock
 }
 
 func newFleetLimit(rate message.Rate) fleetLimit {
 	if rate.Calls == 0 {
 		return fleetLimit{}
 	}
-	return fleetLimit{tokens: fleetrate.New(rate), demanded: make(chan struct{}, 1), endedAt: map[string]time.Time{}}
+	return fleetLimit{tokens: fleetrate.New(rate), demanded: make(chan struct{}, 1), ended: map[string]sessionEnd{}}
 }
 
 // enterSession notes the arrival of a session's task. A session delivers one task at a time, so the number of waiting
 // tasks does not show its backlog. The caller holds c.mu.
-func (p *permit) enterSession(now time.Time, session string) {
-	if after := now.Sub(p.endedAt[session]); after < followsWithin {
-		p.tokens.Followed(after)
-		p.joinSeries()
+func (p *permit) enterSession(now time.Time, d delivery.Delivery) {
+	p.session, p.sessions = d.SessionID, true
+	if d.Slot != nil {
+		p.sessionLock = d.Slot.SessionLost
 	}
-	p.session, p.sessions = session, true
+	last := p.ended[p.session]
+	if after := now.Sub(last.at); after < followsWithin {
+		p.joinSeries()
+		// A session that was released has waited for other tasks, and so for tokens. If that time counted, each
+		// reservation would be sparser than the last.
+		if last.lock == p.sessionLock {
+			p.tokens.Followed(after)
+		}
+	}
 }
 
 // joinSeries counts the task in fleetLimit.series, until leaveSeries is called. The caller of each holds c.mu.
@@ -68,7 +83,7 @@ func (p *permit) leaveSeries(now time.Time) {
 		p.series--
 	}
 	if p.session != "" && p.requests > 0 {
-		p.endedAt[p.session] = now
+		p.ended[p.session] = sessionEnd{now, p.sessionLock}
 	}
 }
 
@@ -108,7 +123,7 @@ func (t *taskType) reserve(ctx context.Context) {
 		t.c.mu.Lock()
 		now := time.Now()
 		d := fleetrate.Demand{Waiting: len(t.queue) + len(t.claimed), Ready: len(t.claimed), Claimed: len(t.claimed), Slots: t.concurrency(now), Series: t.series, Sessions: t.sessions, Pace: t.calls.interval}
-		maps.DeleteFunc(t.endedAt, func(_ string, at time.Time) bool { return now.Sub(at) > followsWithin })
+		maps.DeleteFunc(t.ended, func(_ string, e sessionEnd) bool { return now.Sub(e.at) > followsWithin })
 		if t.startWait(now) == 0 {
 			d.Ready += max(min(len(t.queue), t.concurrency(now)-t.running), 0)
 		}

@@ -37,6 +37,7 @@ func TestFleetRate_IsReachedByFewTasksAndInShortPeriods(t *testing.T) {
 		"one slow session":                 {n: 20, period: time.Second, sessions: 1, call: 50 * ms, write: 50 * ms, want: 10},
 		"slow sessions":                    {n: 20, period: time.Second, sessions: 4, workers: 4, slots: 1, call: 50 * ms, write: 50 * ms, want: 20},
 		"three sessions":                   {n: 20, period: time.Second, sessions: 3, call: 80 * ms, write: 10 * ms, want: 20},
+		"sessions, one slot":               {n: 20, period: time.Second, sessions: 3, slots: 1, call: 20 * ms, write: 10 * ms, want: 20},
 		"one slot":                         {n: 20, period: time.Second, slots: 1, call: 20 * ms, write: 10 * ms, want: 20},
 		"many steps":                       {handlers: manySteps, n: 4, period: time.Second, sessions: 1, want: 4},
 		"milliseconds":                     {n: 1, period: 20 * ms, call: 5 * ms, write: 20 * ms, want: 50},

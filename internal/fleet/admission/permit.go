@@ -43,9 +43,10 @@ type permit struct {
 	metered  int       // how many of them the rate limits count
 	unused   time.Time // the end of the rate-limit interval reserved for the next call; zero once that call is sent
 
-	assignedAt time.Time // when the task got a token from the rate limit shared by all workers; zero if it has none
-	session    string    // the task's session, if that limit applies
-	inSeries   bool      // the task counts in fleetLimit.series
+	assignedAt  time.Time       // when the task got a token from the rate limit shared by all workers; zero if it has none
+	session     string          // the task's session, if that limit applies
+	sessionLock <-chan struct{} // identifies the lock under which the session delivered the task
+	inSeries    bool            // the task counts in fleetLimit.series
 }
 
 // enter waits until the type's limits let the task start, or returns why it is held back. If a breaker that the
@@ -58,7 +59,7 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 		if d.InSession {
-			p.enterSession(p.seenAt, d.SessionID)
+			p.enterSession(p.seenAt, d)
 		}
 	}
 	awaited := p.needed
