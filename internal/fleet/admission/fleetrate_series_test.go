@@ -62,7 +62,11 @@ func TestFleetRate_IsReachedByFewTasksAndInShortPeriods(t *testing.T) {
 				}
 				sender, err := services.Open(f, "producer").ServiceBus.Sender("orders")
 				w.must(err)
-				for i := range int(1.2 * c.want * until.Seconds() * float64(min(max(c.sessions, 1), 2))) {
+				run := until
+				if c.sessions > 1 && c.workers > 1 {
+					run = 40 * time.Second // a conflict costs a worker a round, by chance, so shares are compared over many rounds
+				}
+				for i := range int(1.2 * c.want * run.Seconds() * float64(min(max(c.sessions, 1), 2))) {
 					m := message.Message{ID: fmt.Sprint(i), Body: []byte("{}")}
 					if c.sessions > 0 {
 						m.Session = fmt.Sprint(i % c.sessions)
@@ -80,7 +84,7 @@ func TestFleetRate_IsReachedByFewTasksAndInShortPeriods(t *testing.T) {
 						cfg.Queue, cfg.Format, cfg.Key, cfg.Type, cfg.Slots = "orders", "json", ".messageId", "flaky", cmp.Or(c.slots, cfg.Slots)
 					})
 				}
-				time.Sleep(until)
+				time.Sleep(run)
 				most, rate := w.mostCalls(c.period), float64(w.callsBetween(from, until))/(until-from).Seconds()
 				if t.Logf("at most %d calls in a period; %.1f a second", most, rate); float64(most) > 1.2*float64(c.n)+1 || rate < 0.8*c.want {
 					t.Errorf("want at most 1.2 × %d + 1 calls in a period, and 0.8 × %v a second", c.n, c.want)

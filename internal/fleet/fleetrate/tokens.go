@@ -271,9 +271,10 @@ func (t *Tokens) Finish(r *Request, now time.Time) error {
 	if r.err != nil {
 		r.tokens = nil
 	}
-	if r.sessions && len(r.tokens) < r.count {
+	if r.sessions && r.err == nil && len(r.tokens) < r.count {
 		// A worker gets the tokens that have come into reach since another worker's reservation. One that got few
-		// reserves later next time, and so gets more, until the shares are equal.
+		// reserves later next time, and so gets more, until the shares are equal. After a conflict, that delay would
+		// often lead to the moment of the next worker's write, and to another conflict.
 		covered := time.Duration(len(r.tokens)) * max(r.gap, t.interval)
 		t.writtenAt = t.writtenAt.Add(max(round-covered, 0) / 3)
 	}

@@ -40,3 +40,26 @@ func TestRequest_ReservesByTheTrueTime(t *testing.T) {
 		})
 	}
 }
+
+func TestFinish_DelaysOnlyAWorkerWhoseSessionsGotFewTokens(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		request Request
+		delayed bool
+	}{
+		"few tokens":  {request: Request{count: 8, sessions: true, tokens: []time.Time{now}}, delayed: true},
+		"every token": {request: Request{count: 1, sessions: true, tokens: []time.Time{now}}},
+		"no sessions": {request: Request{count: 8, tokens: []time.Time{now}}},
+		"conflict":    {request: Request{count: 8, sessions: true, err: message.ErrConflict}},
+	} {
+		tokens := New(message.Rate{Calls: 20, Period: time.Second})
+		c.request.free, c.request.writtenAt = now, now
+		if err := tokens.Finish(&c.request, now); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		next, _ := tokens.Plan(now.Add(round+round/10), Demand{Waiting: 2, Ready: 2, Slots: 2})
+		if delayed := next == nil; delayed != c.delayed {
+			t.Errorf("%s: the next reservation is delayed: %t, want %t", name, delayed, c.delayed)
+		}
+	}
+}
