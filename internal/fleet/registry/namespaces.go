@@ -19,7 +19,7 @@ func SeparationSteps(source string) string {
 
 // MarkCommand returns the command that gives a consumer the keys that another has applied.
 func MarkCommand(source, consumer string) string {
-	return "taskctl mark-done " + source + " --consumer " + consumer + " --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' for none"
+	return "taskctl mark-done " + source + " --consumer " + consumer + " --message-type TYPE --file KEYS --reason TEXT, with the TYPE that taskctl find shows for such a key, or '' if it shows -"
 }
 
 // NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.
@@ -93,6 +93,14 @@ func (r Record) In(namespace string, now time.Time) Record {
 // deployment may be scaled to zero.
 func (f Fleet) Namespaces(consumer string) []string {
 	return namespacesOf(slices.DeleteFunc(f.Everywhere().withCurrentConsumer(), func(r Registration) bool { return r.Consumer != consumer }))
+}
+
+// FormerNamespaces returns the sorted namespaces whose workers have left this consumer for another. It still has their keys.
+func (f Fleet) FormerNamespaces(consumer string) []string {
+	current := f.Namespaces(consumer)
+	return namespacesOf(slices.DeleteFunc(f.Everywhere().Registrations, func(r Registration) bool {
+		return r.Consumer != consumer || r.Namespace == "" || slices.Contains(current, r.Namespace)
+	}))
 }
 
 // OtherConsumer returns the consumer under which a worker's handlers last ran on its source and in its namespace, or "" if

@@ -3,10 +3,12 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"oneeffect/internal/azure/cosmos"
 	"oneeffect/internal/fleet/registry"
 	"oneeffect/internal/taskctl/command"
+	"oneeffect/test/support/prose"
 )
 
 func TestDoctor_WarnsOfAConsumerInTwoNamespaces(t *testing.T) {
@@ -19,6 +21,36 @@ func TestDoctor_WarnsOfAConsumerInTwoNamespaces(t *testing.T) {
 	}
 	s.register("w3", registry.Setup{Queue: "orders", Format: "json", Consumer: "orders", Namespace: "test.example"})
 	s.expect(t, "doctor", command.ExitOK, "orders & namespaces & live.example & test.example", "-consumer & mark-done")
+}
+
+// A consumer keeps the keys of a deployment that has left it, so the separation ends only when the other has left too.
+func TestDoctor_WarnsUntilBothDeploymentsHaveLeftTheirConsumer(t *testing.T) {
+	now := time.Now()
+	fleet := registry.Fleet{Now: now}
+	deploy := func(namespace, consumer string, ago time.Duration) {
+		fleet.Registrations = append(fleet.Registrations, registry.Registration{
+			Setup:   registry.Setup{Queue: "orders", Namespace: namespace, Consumer: consumer},
+			Workers: []registry.Worker{{StartedAt: now.Add(-ago - time.Hour), LastSeen: now.Add(-ago)}},
+		})
+	}
+	warnings := func(namespace string) []finding {
+		var d deployment
+		d.addRegistered(fleet.In(namespace), "orders")
+		return d.findings
+	}
+	deploy("test.example", "staging", 0)
+	deploy("live.example", "orders", 2*time.Hour)
+	deploy("test.example", "orders", 2*time.Hour)
+	if got := warnings("live.example"); len(got) != 1 || !prose.Names(got[0].Detail, "test.example & orders & live.example") || !prose.Names(got[0].Remedy, "live.example & mark-done & -consumer") {
+		t.Errorf("production, which has stayed: %+v", got)
+	}
+	if got := warnings("test.example"); len(got) > 0 {
+		t.Errorf("staging, which has left: %+v", got)
+	}
+	deploy("live.example", "production", 0)
+	if got := warnings("live.example"); len(got) > 0 {
+		t.Errorf("after both have left: %+v", got)
+	}
 }
 
 func TestDoctor_WarnsOfDifferentRetryQueues(t *testing.T) {

@@ -145,9 +145,10 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 }
 
 // otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
-// the consumer has their keys, which a new one must get first.
+// the consumer has their keys, which a new one must get first. Their claims can outlast their registrations.
 func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
-	separate := "give the one in " + own + " a -consumer (Config.Consumer) of its own."
+	separate := "give the one in " + own + " a -consumer (Config.Consumer) of its own. " +
+		"If it has ever run under this consumer, first mark the keys that its downstream has applied, or their resends run again: " + registry.MarkCommand(o.sourceFlags(), "NEW") + "."
 	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
 		separate = "both have run under this consumer, and " + registry.SeparationSteps(o.sourceFlags()) + "."
 	}
