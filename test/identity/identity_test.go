@@ -180,7 +180,10 @@ func TestWorker_ExitsInAnotherNamespace(t *testing.T) {
 		s.follow(s.refused("bus.example:5673 | -consumer"), "--same-namespace")
 		s.deploy()()
 		s.namespace = "staging.example"
-		s.refused("staging.example & mark-done & --consumer NEW") // it may have run on 0.8.0, longer ago than registrations last
+		// It may have run on 0.8.0, longer ago than registrations last.
+		if refusal := s.refused("staging.example"); !strings.Contains(refusal, registry.SeparationSteps("--queue orders")) {
+			t.Errorf("the error lacks the steps of a separation: %s", refusal)
+		}
 		s.deploy(consumer("staging"))()
 		s.namespace = "bus.example"
 		if _, out := s.run("doctor --queue orders"); strings.Contains(out, "staging.example") || !strings.Contains(out, "consumer orders") {

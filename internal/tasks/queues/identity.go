@@ -147,11 +147,11 @@ func (o *Source) differences(id *registry.Identity, fleet registry.Fleet, d Depl
 // otherNamespace describes the difference of a namespace that the identity lacks. If workers of release 0.8.0 have run there,
 // the consumer has their keys, which a new one must get first. Their claims can outlast their registrations.
 func (o *Source) otherNamespace(id *registry.Identity, fleet registry.Fleet, own string) string {
-	separate := "give the one in " + own + " a -consumer (Config.Consumer) of its own. " +
-		"If it has ever run under this consumer, first mark the keys that its downstream has applied, or their resends run again: " + registry.MarkCommand(o.sourceFlags(), "NEW") + "."
+	separate := "if the one in " + own + " has never run under this consumer, give it a -consumer (Config.Consumer) of its own. If it has, however long ago, "
 	if slices.Contains(fleet.Namespaces(id.Consumer), own) {
-		separate = "both have run under this consumer, and " + registry.SeparationSteps(o.sourceFlags()) + "."
+		separate = "both have run under this consumer, and "
 	}
+	separate += registry.SeparationSteps(o.sourceFlags()) + "."
 	return fmt.Sprintf("consumer %q receives from the Service Bus namespace %s, not %s, so each would drop the other's keys as duplicates.\n"+
 		"  If they are separate deployments, such as staging and production: %s\n"+
 		"  Only if both get the same producer's messages, connect taskctl to %[3]s and run: %[5]s\n"+drainOld,
