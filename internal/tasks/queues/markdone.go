@@ -59,6 +59,9 @@ func (o *Source) MarkDone(ctx context.Context, r MarkRequest) (Marks, error) {
 	if err == nil {
 		m.spared, err = m.l.endangeredByMark(ctx, o.Records, r.Keys)
 	}
+	if err == nil && !r.DryRun { // otherwise each of the first concurrent writes would check the format
+		err = outlastThrottling(ctx, func() error { return o.Claims.CheckFormat(ctx) })
+	}
 	if err == nil && r.Unconfirmed && !r.DryRun {
 		err = outlastThrottling(ctx, func() error { return o.recordMarked(ctx, r.Setup) })
 	}
@@ -107,7 +110,7 @@ type marker struct {
 	result Marks
 }
 
-// prepare checks the type and the keys as an early cancel does, and records the format of an empty database.
+// prepare checks the type and the keys as an early cancel does.
 func (m *marker) prepare(ctx context.Context) (err error) {
 	l := m.l
 	if len(m.Keys) == 0 || slices.ContainsFunc(m.Keys, func(key string) bool { return strings.TrimSpace(key) == "" }) {
