@@ -284,11 +284,10 @@
 // This search is over the rules of a line, not over the product's code, which test/sim runs. Three messages have one
 // ordered key. Two workers receive any of them at any time, make one request per move, and may crash between any two.
 // The first message may expire. In three scenarios, its task is rejected or fails as a waiter. Its dead letter then returns
-// unmarked, or an operator replays it out of order, before or after the other task's message.
-// No task calls after that of a later message, and from every state all messages can be settled.
+// unmarked, or an operator replays it out of order, before or after the other task's message. The first message may still be
+// there when it is replayed. No task calls after that of a later message, and from every state all messages can be settled.
 //
-// A dead letter is not replayed between a worker's peek at its message and that worker's write. Its task could then keep its
-// first place.
+// A dead letter does not return unmarked between a worker's peek at its message and that worker's write. Lines have no pages.
 //
 // # Markers
 //

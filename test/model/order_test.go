@@ -75,7 +75,8 @@ type lineState struct {
 	messages [lineMessages]lineMessage
 	claims   [lineMessages]lineClaim // by task
 	item     lineItem
-	called   int // the highest number of a message whose task has called
+	called   int  // the highest place of a task that has called
+	reopened bool // the replay has written its task's claim
 	workers  [2]lineWorker
 }
 
@@ -85,7 +86,7 @@ type lineRules struct {
 	returns bool // the dead letter of message 0 may be sent again without that mark
 
 	skipsSurvey, copiesAtOnce, trustsFirstRead, writesBlindly, deletesLine, neverPeeks bool
-	keepsOldEntry, keepsOldKey, skipsHolder, copiesReplay, runsReturned                bool
+	keepsOldEntry, keepsOldKey, dropsAlone, skipsHolder, copiesReplay, runsReturned    bool
 }
 
 var lineScenarios = map[string]lineRules{
@@ -105,6 +106,31 @@ func (r lineRules) task(message int) int {
 
 // fails reports whether a message's run fails.
 func (r lineRules) fails(message int) bool { return message == 0 && (r.replay > 0 || r.returns) }
+
+// place returns the number of the message for which a message's task runs. Once the replay has reopened the claim, even the
+// first message of that task runs it for the replay.
+func (s *lineState) place(message int, r lineRules) int {
+	if message == 0 && s.reopened {
+		return r.replay
+	}
+	return message
+}
+
+// enterKnown adds the originals that the worker knows to its draft (O3).
+func (w *lineWorker) enterKnown(r lineRules) {
+	for n, known := range w.known {
+		if known && uint8(n+1) > w.draft.through {
+			w.draft.waits[n], w.draft.through = !r.skipsHolder || uint8(r.task(n)+1) != w.draft.holder, uint8(n+1)
+		}
+	}
+}
+
+// enter adds the worker's message to its draft, unless that has an entry of its task.
+func (w *lineWorker) enter(r lineRules) {
+	if task := r.task(w.message); !w.draft.waits[task] && (task > 0 || !w.draft.waits[r.replay]) {
+		w.draft.waits[w.message] = true
+	}
+}
 
 func (s *lineState) store(item lineItem) {
 	s.item = item
@@ -133,15 +159,15 @@ func (s lineState) moves(i int, r lineRules) (next []lineState, overtakes bool) 
 	crashed := s
 	crashed.workers[i] = lineWorker{}
 	next = append(next, crashed)
-	step := w.next
+	step, place := w.next, s.place(w.message, r)
 	switch w.next++; {
 	case step <= lineWritesClaim:
 		next = append(next, s.admit(i, step, r)...)
 	case step <= lineWritesItem:
 		s.advance(i, step, r)
 	case step == lineCalls:
-		overtakes, s.called, s.claims[r.task(w.message)] = w.message < s.called, max(s.called, w.message), claimHasEnded
-		if r.fails(w.message) {
+		overtakes, s.called, s.claims[r.task(w.message)] = place < s.called, max(s.called, place), claimHasEnded
+		if r.fails(place) {
 			s.claims[0] = claimHasFailed
 		}
 	case step == lineDeletesItem:
@@ -150,7 +176,7 @@ func (s lineState) moves(i int, r lineRules) (next []lineState, overtakes bool) 
 		}
 		s.settle(i, messageHasLeft)
 	case step == lineCopies:
-		if late := s; r.fails(w.message) && s.item.holder != 1 { // O10
+		if late := s; r.fails(place) && s.item.holder != 1 { // O10
 			late.claims[0] = claimHasFailed
 			late.settle(i, messageHasLeft)
 			next = append(next, late)
@@ -176,14 +202,18 @@ func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState
 			w.next = lineWritesClaim
 		}
 	case lineReadsOldPlace: // O13
-		w.draft, w.current = s.item, true
+		if w.draft, w.current = s.item, true; !r.dropsAlone {
+			w.enterKnown(r)
+		}
+	case lineReadsOwnClaim:
+		if *claim == claimIsOpen {
+			break
+		}
 		if w.draft.waits[0] = w.draft.waits[0] && r.keepsOldEntry; w.draft.holder == 1 && !r.keepsOldKey {
 			w.draft.holder = 0
 		}
-		w.changed = w.draft != s.item
-	case lineReadsOwnClaim:
-		if !w.changed || *claim == claimIsOpen {
-			w.next = lineWritesClaim
+		if !r.dropsAlone {
+			w.enter(r)
 		}
 	case lineDropsOldPlace:
 		if !w.current {
@@ -201,7 +231,9 @@ func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState
 			postponed.workers[i].next = lineCopies
 			others = append(others, postponed)
 		}
-		*claim = claimIsOpen
+		*claim, s.reopened = claimIsOpen, s.reopened || isReplay
+		other := s.workers[1-i]
+		w.joins = r.task(other.message) == r.task(w.message) && other.next > lineWritesClaim && other.next <= lineCalls && !other.joins // its lease
 		postponed := *s
 		if postponed.workers[i].joins = true; r.copiesAtOnce {
 			postponed.workers[i].next = lineCopies
@@ -216,19 +248,17 @@ func (s *lineState) advance(i int, step lineStep, r lineRules) {
 	w := &s.workers[i]
 	task, front := r.task(w.message), slices.Index(w.draft.waits[:], true)
 	take := func() {
-		w.draft.waits[task], w.draft.waits[w.message], w.draft.holder, w.next = false, false, uint8(task+1), lineWritesItem
+		for n := range w.draft.waits {
+			w.draft.waits[n] = w.draft.waits[n] && r.task(n) != task
+		}
+		w.draft.holder, w.next = uint8(task+1), lineWritesItem
 	}
 	switch step {
-	case lineReadsItem: // O3
+	case lineReadsItem:
 		w.draft, w.current = s.item, true
-		for n, known := range w.known {
-			if known && uint8(n+1) > w.draft.through {
-				w.draft.waits[n], w.draft.through = !r.skipsHolder || uint8(r.task(n)+1) != w.draft.holder, uint8(n+1)
-			}
-		}
-		if int(w.draft.holder) == task+1 {
+		if w.enterKnown(r); int(w.draft.holder) == task+1 {
 			take()
-		} else if w.draft.waits[w.message] = w.draft.waits[w.message] || !w.draft.waits[task] || task == w.message; w.joins {
+		} else if w.enter(r); w.joins {
 			w.next = lineWritesItem
 		}
 		w.changed = w.draft != s.item
@@ -275,10 +305,11 @@ func (s lineState) events(r lineRules) (next []lineState) {
 		expired.messages[0] = messageHasLeft
 		next = append(next, expired)
 	}
-	if s.messages[0] != messageHasLeft || s.workers[0].known[0] || s.workers[1].known[0] {
+	// A copy of the first message can be a dead letter while that message is still there.
+	if s.messages[0] != messageHasLeft && s.claims[0] != claimHasFailed {
 		return next
 	}
-	if r.returns {
+	if r.returns && s.messages[0] == messageHasLeft && !s.workers[0].known[0] && !s.workers[1].known[0] {
 		s.messages[0] = messageHasReturned
 	}
 	for n, m := range s.messages {
@@ -345,7 +376,7 @@ func TestOrder_SearchCatchesMutants(t *testing.T) {
 		{writesBlindly: true}: taskOvertakes, {deletesLine: true}: taskOvertakes, {neverPeeks: true}: lineIsBlocked,
 		{replay: 2, keepsOldEntry: true}: taskOvertakes, {replay: 2, keepsOldKey: true}: taskOvertakes,
 		{replay: 1, skipsHolder: true}: taskOvertakes, {replay: 1, copiesReplay: true}: taskOvertakes,
-		{returns: true, runsReturned: true}: taskOvertakes,
+		{replay: 2, dropsAlone: true}: taskOvertakes, {returns: true, runsReturned: true}: taskOvertakes,
 	} {
 		if _, violation := exploreLine(mutant); violation != want {
 			t.Errorf("%+v: got %q, want %q", mutant, violation, want)

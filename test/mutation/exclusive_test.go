@@ -253,7 +253,7 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"O13", "a replay takes the key that it had freed", "core/exclusive/order.go",
-		`if d.Holder == own.Task {`, `if false {`,
+		`if d.Holder == a.Task {`, `if false {`,
 		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
 	},
 	{
@@ -263,7 +263,7 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"O13", "a replay gives up a key that it has kept", "core/exclusive/order.go",
-		`err != nil || !Free(key, stored)`, `err != nil || stored == nil`,
+		`; Free(key, stored) {`, `; stored != nil {`,
 		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
 	},
 	{

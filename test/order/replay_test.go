@@ -72,6 +72,26 @@ func TestOrdered_ReplayIgnoresItsOldPlace(t *testing.T) {
 			m.want(time.Minute, sellers, upTo(4)...)
 		})
 	})
+	t.Run("with a message that is still queued", func(t *testing.T) {
+		inMarket(t, false, func(m *market) {
+			m.start(3)
+			m.fail(refuse)
+			m.burst(6, 0, 1)
+			time.Sleep(time.Minute)
+			m.fail(nil)
+			m.stopAll()
+			m.burst(6, 1, 1)
+			// The resends stay locked, like the messages of a killed worker.
+			receiver, err := m.bus.NewReceiverForQueue("in", nil)
+			m.Must(err)
+			_, err = receiver.ReceiveMessages(m.Context(), 6, nil)
+			m.Must(err)
+			m.taskctl("dead-letters replay --all --out-of-order --reason mended")
+			m.start(3)
+			m.want(3*time.Minute, 6, 0, 1)
+			m.Must(receiver.Close(m.Context()))
+		})
+	})
 	for name, waiters := range map[string]int{"as a waiter": 8, "in a page": 100} {
 		t.Run(name, func(t *testing.T) {
 			inMarket(t, false, func(m *market) {

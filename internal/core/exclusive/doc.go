@@ -60,6 +60,6 @@
 //	O11 A dead letter that returns runs only if its task has kept its key or its place, or an operator has replayed it out
 //	    of order.
 //	O12 No original is left at or below a source's floor. A view starts again if its entity has been recreated.
-//	O13 Before a replay out of order reopens a claim that frees its key, the item ceases to name that task as the holder, and
-//	    loses its entries whose messages have left.
+//	O13 Before a replay out of order reopens a claim that frees its key, it enters the line. In that write, the item
+//	    ceases to name that task as the holder, and loses its earlier entries, even if their messages are still there.
 package exclusive

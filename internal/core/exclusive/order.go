@@ -239,35 +239,29 @@ func (k *Keys) join(ctx context.Context, c *claim.Claim, a *arrival, now time.Ti
 	})
 }
 
-// dropOldPlace removes from a key's item what a task that frees the key has left there: its name as the holder, and its entries
-// whose messages have left. They would count again once a replay has reopened its claim (O13). own is the replay's entry, and
-// letter is the position that its dead letter had.
-func (k *Keys) dropOldPlace(ctx context.Context, key string, own Entry, letter Position, now time.Time) error {
-	return k.withOriginals(ctx, key, &arrival{}, func(ctx context.Context, _ []Entry, _ bool) error {
+// dropOldPlace enters a replay out of order. If its task frees the key, the same write removes what that task has left in the
+// item: its name as the holder, and its earlier entries. They would count again once the replay has reopened its claim (O13).
+// No worker can enter them afterwards, because a later original has entered. letter is the position that the dead letter had.
+func (k *Keys) dropOldPlace(ctx context.Context, key string, a *arrival, letter Position, now time.Time) error {
+	return k.withOriginals(ctx, key, a, func(ctx context.Context, originals []Entry, _ bool) error {
 		item, err := k.Store.Read(ctx, key, true)
 		d := newDraft(key, item, now)
 		if at := d.findPage(letter); at >= 0 {
 			err = k.unpack(ctx, d, at)
 		}
-		entries := len(d.Line)
-		d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool {
-			present := e.Task != own.Task || e.Position == own.Position || err != nil
-			if source := k.sourceNamed(e.Source); !present && source != nil {
-				present, err = source.has(ctx, e.Position, now)
-			}
-			return !present
-		})
-		if d.Holder == own.Task {
-			d.Holder, d.Since = "", now
-		} else if len(d.Line) == entries {
-			return err
-		}
 		var stored *claim.Stored
 		if err == nil {
-			stored, err = k.Claims.StoredOnPrimary(ctx, own.Task) // after the item and the peeks (X2, O6)
+			stored, err = k.Claims.StoredOnPrimary(ctx, a.Task) // after the item (X2)
 		}
-		if err != nil || !Free(key, stored) {
+		if err != nil {
 			return err
+		}
+		if d.enterOriginals(originals); Free(key, stored) {
+			d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool { return e.Task == a.Task && e.before(a.Position) })
+			if d.Holder == a.Task {
+				d.Holder, d.Since = "", now
+			}
+			d.enter(a.Entry)
 		}
 		return k.save(ctx, d)
 	})

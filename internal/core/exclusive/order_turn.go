@@ -38,7 +38,7 @@ func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Ident
 	if err := a.source.survey(ctx, d, key, identify); err != nil || !d.OutOfOrder() {
 		return err
 	}
-	return t.Keys.dropOldPlace(ctx, key, a.Entry, carriedPosition(d), d.BrokerNow())
+	return t.Keys.dropOldPlace(ctx, key, a, carriedPosition(d), d.BrokerNow())
 }
 
 // awaitInLine is the rest of Await for an ordered task.
