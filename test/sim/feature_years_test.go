@@ -45,7 +45,10 @@ func (s *simulation) resendAfterYears() {
 	resendAll := func(when string) {
 		settled := map[string]func() bool{}
 		for _, t := range s.tasks() {
-			settled[t.ID] = s.sendAgain(t.ID)
+			// A task that may run again can wait for hours. With its message locked, it would hold up the resends behind it.
+			if _, remembered := calls[t.ID]; remembered || !s.plan.waitsInPlace() {
+				settled[t.ID] = s.sendAgain(t.ID)
+			}
 		}
 		for task, before := range calls {
 			s.insist(when+", settling the resend of "+task, settled[task]) // or the absence of calls would prove nothing
