@@ -110,8 +110,8 @@ func (c *choice) planTwins() {
 		}
 		if c.oneIn(2) {
 			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: oneOf(c, 2, 2, 3)})
-			c.add(step{At: adopted + 6*time.Minute, Kind: replaysTwins, Target: name})
 		}
+		c.add(step{At: adopted + 6*time.Minute, Kind: replaysTwins, Target: name})
 		c.add(step{At: oneOf(c, 0, adopted-20*second, adopted-20*second), Kind: signalsOne, Target: name})
 		for i := range 4 {
 			at := oneOf(c, together, later(), later())
