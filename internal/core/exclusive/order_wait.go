@@ -19,6 +19,9 @@ const (
 	// The pauses between two looks at a line, for its first task and for the others.
 	firstsLook, othersLook, longestLook = 4 * time.Millisecond, 20 * time.Millisecond, 5 * time.Second
 	assumedPace                         = 20 * time.Millisecond // until an item has measured a longer one
+	// itemLasts is how long after a line has moved its first task reads only the holder's claim. The item that names that holder
+	// can be outdated, because a replay out of order removes the name before it reopens the claim (O13).
+	itemLasts = time.Second
 )
 
 // waitInLine is Wait for an ordered task.
@@ -61,7 +64,7 @@ func (k *Keys) lookAtLine(ctx context.Context, c *claim.Claim, last Standing, no
 	ctx, cancel := context.WithTimeout(ctx, k.Claims.Timeout)
 	defer cancel()
 	key, item, own := c.Exclusion.Key, last.Item, last.Own
-	if last.Rank > 0 || item.ETag == "" { // the first waits only for the holder
+	if last.Rank > 0 || item.ETag == "" || now.Sub(last.Moved) >= itemLasts {
 		item, err = k.Store.Read(ctx, key, false)
 		if err == nil && item.find(own) < 0 {
 			item, err = k.Store.Read(ctx, key, true)
