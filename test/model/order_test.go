@@ -86,7 +86,7 @@ type lineRules struct {
 	returns bool // the dead letter of message 0 may be sent again without that mark
 
 	skipsSurvey, copiesAtOnce, trustsFirstRead, writesBlindly, deletesLine, neverPeeks bool
-	keepsOldEntry, keepsOldKey, dropsAlone, skipsHolder, copiesReplay, runsReturned    bool
+	keepsOldEntry, keepsOldKey, entersLater, skipsHolder, copiesReplay, runsReturned   bool
 }
 
 var lineScenarios = map[string]lineRules{
@@ -202,7 +202,7 @@ func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState
 			w.next = lineWritesClaim
 		}
 	case lineReadsOldPlace: // O13
-		if w.draft, w.current = s.item, true; !r.dropsAlone {
+		if w.draft, w.current = s.item, true; !r.entersLater {
 			w.enterKnown(r)
 		}
 	case lineReadsOwnClaim:
@@ -212,7 +212,7 @@ func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState
 		if w.draft.waits[0] = w.draft.waits[0] && r.keepsOldEntry; w.draft.holder == 1 && !r.keepsOldKey {
 			w.draft.holder = 0
 		}
-		if !r.dropsAlone {
+		if !r.entersLater {
 			w.enter(r)
 		}
 	case lineDropsOldPlace:
@@ -232,8 +232,8 @@ func (s *lineState) admit(i int, step lineStep, r lineRules) (others []lineState
 			others = append(others, postponed)
 		}
 		*claim, s.reopened = claimIsOpen, s.reopened || isReplay
-		other := s.workers[1-i]
-		w.joins = r.task(other.message) == r.task(w.message) && other.next > lineWritesClaim && other.next <= lineCalls && !other.joins // its lease
+		other := s.workers[1-i] // if it has the lease on this claim, the message is postponed
+		w.joins = r.task(other.message) == r.task(w.message) && other.next > lineWritesClaim && other.next <= lineCalls && !other.joins
 		postponed := *s
 		if postponed.workers[i].joins = true; r.copiesAtOnce {
 			postponed.workers[i].next = lineCopies
@@ -376,7 +376,7 @@ func TestOrder_SearchCatchesMutants(t *testing.T) {
 		{writesBlindly: true}: taskOvertakes, {deletesLine: true}: taskOvertakes, {neverPeeks: true}: lineIsBlocked,
 		{replay: 2, keepsOldEntry: true}: taskOvertakes, {replay: 2, keepsOldKey: true}: taskOvertakes,
 		{replay: 1, skipsHolder: true}: taskOvertakes, {replay: 1, copiesReplay: true}: taskOvertakes,
-		{replay: 2, dropsAlone: true}: taskOvertakes, {returns: true, runsReturned: true}: taskOvertakes,
+		{replay: 2, entersLater: true}: taskOvertakes, {returns: true, runsReturned: true}: taskOvertakes,
 	} {
 		if _, violation := exploreLine(mutant); violation != want {
 			t.Errorf("%+v: got %q, want %q", mutant, violation, want)

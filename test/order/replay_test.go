@@ -12,6 +12,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/internal/core/exclusive"
 	"oneeffect/internal/taskctl/cli"
 	"oneeffect/internal/wiring/process"
 	"oneeffect/test/fixture/services"
@@ -110,6 +111,23 @@ func TestOrdered_ReplayIgnoresItsOldPlace(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replay can remove the holder after the first waiter has read the item, and then reopen that claim (exclusive/O13). The test
+// makes that write itself, because the race is rare.
+func TestOrdered_FirstWaiterNoticesARemovedHolder(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		m.start(1)
+		m.fail(func(listing) error { return oneeffect.RetryAfter(5*time.Minute, nil) })
+		m.burst(1, 0, 1)
+		time.Sleep(5 * time.Second)
+		m.fail(nil)
+		item := m.item("s0")
+		item.Holder = ""
+		_, err := m.OpenCosmos("replay").ExclusiveKeys().Write(m.Context(), exclusive.Hash("s0"), item)
+		m.Must(err)
+		m.want(5*time.Second, 1, 1)
+	})
 }
 
 // Children have no order, but those that were enqueued together must not leave their key idle.
