@@ -198,7 +198,7 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"O7", "a resend has only its own place", "core/exclusive/order.go",
-		`case e.Task == own.Task:`, `case e.Task == own.Task && e.Position != own.Position: index++; continue; case e.Task == own.Task:`,
+		`case own.owns(e):`, `case own.owns(e) && e.Position != own.Position: index++; continue; case own.owns(e):`,
 		"../test/order.TestOrdered_GivesAResendThePlaceOfItsOriginal",
 	},
 	{

@@ -49,6 +49,23 @@ func TestOrdered_KeepsTheOrderOfTasksWithFormerIDs(t *testing.T) {
 	})
 }
 
+// A waiter that returns under a new TypeFrom before its turn does not wait for the entry with its former id (exclusive/O7).
+func TestOrdered_RecognisesItsEntryUnderAFormerID(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		m.deploy(".messageId", "")
+		m.fail(func(listing) error { return oneeffect.RetryAfter(time.Minute, nil) })
+		m.burst(3, 0, 2)
+		time.Sleep(3 * time.Minute)
+		m.deploy(".messageId", `"listing"`)
+		time.Sleep(3 * time.Minute)
+		m.fail(nil)
+		m.want(5*time.Minute, 3, upTo(2)...)
+		if item := m.item("s0"); item.ETag != "" {
+			m.t.Errorf("the item is left: %+v", item)
+		}
+	})
+}
+
 // The line of a key whose last waiters were cancelled is removed within a day, although no task follows.
 func TestOrdered_RemovesALineThatWasLeftBehind(t *testing.T) {
 	inMarket(t, false, func(m *market) {

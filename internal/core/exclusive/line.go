@@ -46,7 +46,12 @@ type Entry struct {
 
 	Page  string `json:"page,omitzero"`  // the page's id
 	Until int64  `json:"until,omitzero"` // At of the page's last entry
+
+	claimID string // set only in a task's own entry, once its claim is known; it differs from Task if that has a former id
 }
+
+// owns reports whether o is an entry of the same task. One that was entered under earlier settings has its claim's id.
+func (e Entry) owns(o Entry) bool { return o.Task == e.Task || o.Task == e.claimID && !isPage(o) }
 
 // precedes is before, with ties decided by the task. Only the first message in a room looks at its line, so both must agree.
 func (e Entry) precedes(o Entry) bool {
@@ -74,7 +79,7 @@ func (i *Item) hasEntered(p Position) bool {
 
 // find returns the index of the task's earliest entry (O7), or of the page that should have it, or -1.
 func (i *Item) find(own Entry) int {
-	at := slices.IndexFunc(i.Line, func(e Entry) bool { return e.Task == own.Task })
+	at := slices.IndexFunc(i.Line, own.owns)
 	if at >= 0 || own.Seq > 0 && !i.hasEntered(own.Position) {
 		return at
 	}

@@ -34,6 +34,7 @@ var errShortened = errors.New("the line has been shortened")
 // takeInOrder enters a task into its line, and takes the key if it is the next (O5). The caller must have acquired c.
 func (k *Keys) takeInOrder(ctx context.Context, c *claim.Claim, a *arrival, now time.Time) (s Standing, err error) {
 	key, first := c.Exclusion.Key, len(c.Attempts) == 1 && c.Round() == 1
+	a.claimID = c.ID
 	err = k.withOriginals(ctx, key, a, func(ctx context.Context, originals []Entry, again bool) (err error) {
 		// Two cases save the read. In both, the task is the next, so a conditional write follows, and checks the guess.
 		item, vacated := k.room.vacatedFor(key, a.Task)
@@ -98,7 +99,7 @@ func (k *Keys) advance(ctx context.Context, d *draft, id string, own Entry, now 
 		d.Pace = max(min(now.Sub(d.Since), d.Pace+d.Pace/4+5*time.Millisecond), 0)
 		d.Holder, d.Since = id, now
 	}
-	d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool { return e.Task == own.Task })
+	d.Line = slices.DeleteFunc(d.Line, own.owns)
 	if len(d.Line) > 0 && isPage(d.Line[0]) { // so that the item names the next task
 		if err = k.unpack(ctx, d, 0); err != nil {
 			return s, err
@@ -157,7 +158,7 @@ func (k *Keys) clearFront(ctx context.Context, d *draft, own Entry, now time.Tim
 				index = 0
 			}
 			continue
-		case e.Task == own.Task:
+		case own.owns(e):
 			return "", nil
 		}
 		switch found, err := k.check(ctx, d.key, e, now); {
@@ -223,6 +224,7 @@ func keepsPlaceIn(key string, c *claim.Claim) bool {
 // join enters a task whose original is about to be replaced by a copy, without taking the key (O4).
 func (k *Keys) join(ctx context.Context, c *claim.Claim, a *arrival, now time.Time) error {
 	key := c.Exclusion.Key
+	a.claimID = c.ID
 	return k.withOriginals(ctx, key, a, func(ctx context.Context, originals []Entry, _ bool) error {
 		item, err := k.Store.Read(ctx, key, true)
 		if err != nil {

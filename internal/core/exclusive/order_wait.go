@@ -64,6 +64,7 @@ func (k *Keys) lookAtLine(ctx context.Context, c *claim.Claim, last Standing, no
 	ctx, cancel := context.WithTimeout(ctx, k.Claims.Timeout)
 	defer cancel()
 	key, item, own := c.Exclusion.Key, last.Item, last.Own
+	own.claimID = c.ID
 	if last.Rank > 0 || item.ETag == "" || now.Sub(last.Moved) >= itemLasts {
 		item, err = k.Store.Read(ctx, key, false)
 		if err == nil && item.find(own) < 0 {
@@ -76,9 +77,9 @@ func (k *Keys) lookAtLine(ctx context.Context, c *claim.Claim, last Standing, no
 	s, completed, err := k.checkHolder(ctx, key, item, now)
 	switch first := item.Line[0]; {
 	case s.Blocker != "", isPage(first):
-	case first.Task == own.Task && completed:
+	case own.owns(first) && completed:
 		k.room.vacate(key, item)
-	case first.Task != own.Task:
+	case !own.owns(first):
 		var found presence
 		if found, err = k.check(ctx, key, first, now); found == waiting {
 			s.Blocker = first.Task
