@@ -39,8 +39,8 @@ func (s ownSender) Close(ctx context.Context) error {
 	return errors.Join(s.Sender.Close(ctx), s.client.Close(ctx))
 }
 
-// watchedSender stops waiting for an SDK call that is still blocked after its context is done. In go-amqp 1.7.0, a send
-// that is cancelled just as its link dies blocks until the link is closed. Returning an error unblocks it, because the
+// watchedSender stops waiting for an SDK call that is still blocked after its context is done. In go-amqp, a send
+// whose frame cannot be written blocks until the link is closed. Returning an error unblocks it, because the
 // dispatcher closes the sender after any error.
 type watchedSender struct {
 	sdk      outgoing.Sender

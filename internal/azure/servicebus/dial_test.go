@@ -65,8 +65,13 @@ func (w *world) wantRealDecimal(queue string) {
 func TestFilter_UnusualMessageHarmsNoOther(t *testing.T) {
 	wrongTypes := unusual("3", 1) // without the filter, a numeric DeadLetterReason makes the SDK panic
 	wrongTypes.ApplicationProperties["DeadLetterReason"] = int32(1)
+	// With their stand-ins, these no longer fit in the frames in which they arrive.
+	growing, growingLarge := unusual("3", 60_000), unusual("3", 190_000)
+	growing.Footer["grades"] = slices.Repeat([]any{charStandIn}, 500)
+	growingLarge.Footer["grades"] = slices.Repeat([]any{charStandIn}, 1500)
 	for name, odd := range map[string]*azservicebus.AMQPAnnotatedMessage{
 		"one frame": unusual("3", 1), "several frames": unusual("3", 200_000), "wrong types": wrongTypes,
+		"outgrows one frame": growing, "outgrows several frames": growingLarge,
 	} {
 		for _, queue := range []string{"orders", "ordered"} {
 			t.Run(name+" in "+queue, func(t *testing.T) {

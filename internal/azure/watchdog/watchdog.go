@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Any call into the SDK can outlast its context. go-amqp 1.7.0 blocks for ever if a send is cancelled just as its link
-// dies. In AMQP, renewing, peeking, settling by lock token and authorising on $cbs are all sends. The SDK holds mutexes
+// Any call into the SDK can outlast its context. In go-amqp, a send ignores its context while its frame is being
+// written. In AMQP, renewing, peeking, settling by lock token and authorising on $cbs are all sends. The SDK holds mutexes
 // meanwhile, so one blocked authorisation also blocks every later attach and Close of that SDK client.
 //
 // A call that receives messages or accepts a session may outlast its context by StuckAfter, instead of AbandonAfter.

@@ -14,7 +14,8 @@ import "net"
 // Wrap returns a connection that filters the AMQP frames of c. c must carry plain AMQP bytes, with TLS or WebSocket
 // already decoded. Only one goroutine may read, and only one may write. observer may be nil.
 func Wrap(c net.Conn, observer Observer) net.Conn {
-	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
+	counts := newTransferCounts()
+	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true, counts: counts}, out: stream{rewrite: restoreTransfer, counts: counts}}
 	if observer != nil {
 		r := newReleases(observer)
 		filtered.in.observe, filtered.out.releases = r.received, r.sent

@@ -14,6 +14,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	av "oneeffect/internal/decode/amqpvalue"
+	"oneeffect/internal/decode/content"
 )
 
 func unhex(digits string) av.Value {
@@ -75,16 +76,17 @@ var rejected = map[string]av.Value{
 	"array of ten true":         unhex("e0 02 0a 41"),
 	"array of empty strings":    unhex("e0 07 05 a1 0000000000"),
 	"list of 65537 items":       av.Compound(av.List8, maxCount+1, bytes.Repeat(null, maxCount+1)),
+	"too deep for the walk":     slices.Concat(bytes.Repeat(unhex("00 5301"), 2*av.MaxDepth), symbol("x")),
+	"one level too deep":        slices.Concat(bytes.Repeat(unhex("00 5301"), maxDepth+1), null),
 }
 
 // altered are values that go-amqp can decode, but cannot encode again unchanged.
 var altered = map[string]av.Value{
-	"symbol":                symbol("express"),
-	"symbol key":            mapOf(symbol("k"), null),
-	"invalid UTF-8":         str("\xff"),
-	"text like a stand-in":  standIn(decimal),
-	"array with such text":  av.Compound(av.Array8, 1, standIn(decimal)),
-	"too deep for the walk": slices.Concat(bytes.Repeat(unhex("00 5301"), 2*av.MaxDepth), symbol("x")),
+	"symbol":               symbol("express"),
+	"symbol key":           mapOf(symbol("k"), null),
+	"invalid UTF-8":        str("\xff"),
+	"text like a stand-in": standIn(decimal),
+	"array with such text": av.Compound(av.Array8, 1, standIn(decimal)),
 }
 
 // positions has a function for each place in a message that can hold any AMQP value. The function encodes a value
@@ -115,6 +117,33 @@ func TestEscape_CarriesEveryValueThroughGoAMQP(t *testing.T) {
 				if restored := restoreTransfer(0, sent); err != nil || !bytes.Equal(restored, message) {
 					t.Errorf("%s as %s is sent as %.100x, %v; want %.100x", name, position, restored, err, message)
 				}
+			}
+		}
+	}
+}
+
+// A value may be nested more deeply than go-amqp allows. Its JSON must not depend on where a stand-in begins, because a
+// task's fingerprint does.
+func TestEscape_CarriesADeeplyNestedValue(t *testing.T) {
+	for name, level := range map[string]struct {
+		wrap        func(av.Value) av.Value
+		open, close string
+	}{
+		"lists":     {func(v av.Value) av.Value { return listOf(v) }, "[", "]"},
+		"maps":      {func(v av.Value) av.Value { return mapOf(str("k"), v) }, `{"k":`, "}"},
+		"described": {func(v av.Value) av.Value { return slices.Concat(unhex("00 5301"), v) }, "", ""},
+	} {
+		v := str("x")
+		for depth := 1; depth <= av.MaxDepth; depth++ {
+			v = level.wrap(v)
+			for _, place := range positions {
+				checkEscape(t, place(v))
+			}
+			message := positions["value"](v)
+			m, _ := unmarshal(or(escapeMessage(message), message))
+			got, err := content.FromAMQP(m.Value)
+			if want := strings.Repeat(level.open, depth) + `"x"` + strings.Repeat(level.close, depth); err != nil || string(got) != want {
+				t.Fatalf("%d levels of %s become %s, %v", depth, name, got, err)
 			}
 		}
 	}

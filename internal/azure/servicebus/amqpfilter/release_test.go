@@ -40,7 +40,7 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 	} {
 		var got reports
 		r := newReleases(&got)
-		in, out := stream{rewrite: escapeTransfer, inbound: true, observe: r.received}, stream{rewrite: restoreTransfer, releases: r.sent}
+		in, out := stream{rewrite: escapeTransfer, inbound: true, counts: newTransferCounts(), observe: r.received}, stream{rewrite: restoreTransfer, releases: r.sent}
 		deliver := func(id int) {
 			in.filter(frameOf(remote, transfer, ordinary(t), number(0), number(id), av.Variable(av.Binary8, append([]byte{byte(id)}, make([]byte, 15)...))))
 		}
@@ -100,7 +100,7 @@ func TestReleases_RewritesOnlyARequestedAbandon(t *testing.T) {
 	} {
 		var got reports
 		r := newReleases(&got)
-		in, out := stream{rewrite: escapeTransfer, inbound: true, observe: r.received}, stream{rewrite: restoreTransfer, releases: r.sent}
+		in, out := stream{rewrite: escapeTransfer, inbound: true, counts: newTransferCounts(), observe: r.received}, stream{rewrite: restoreTransfer, releases: r.sent}
 		out.filter(slices.Concat(protocolHeader, frameOf(1, begin, nil), frameOf(1, attach, nil, str("link"), number(0), av.Value{av.True}, null, null, outcome(0x28, listOf(str("tasks"))))))
 		in.filter(slices.Concat(protocolHeader, frameOf(9, begin, nil, av.Value{av.Ushort, 0, 1})))
 		in.filter(frameOf(9, transfer, ordinary(t), number(0), number(7), av.Variable(av.Binary8, append([]byte{test.tag}, make([]byte, 15)...))))

@@ -10,7 +10,7 @@ import (
 
 // Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.
 const (
-	begin, attach, transfer, disposition, detach, end, closeConnection = 0x11, 0x12, 0x14, 0x15, 0x16, 0x17, 0x18
+	begin, attach, flow, transfer, disposition, detach, end, closeConnection = 0x11, 0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18
 
 	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // in a transfer frame; fieldHandle also in a detach
 	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // in an attach frame
@@ -25,12 +25,13 @@ const (
 // performativeFields are the leading fields of a performative. As an array, they need no allocation.
 type performativeFields [fieldAborted + 1]av.Value
 
-// stream filters one direction of a connection. It never adds or removes a frame, because both peers
-// count transfers for flow control.
+// stream filters one direction of a connection. It never removes a frame, and adds one only in writeSplit, because both
+// peers count transfers for flow control.
 type stream struct {
 	rewrite func(format uint64, message []byte) []byte // returns nil to leave the message unchanged
 	inbound bool
 	mask    mask
+	counts  *transferCounts                                              // shared by both directions
 	observe func(channel uint16, kind uint64, fields performativeFields) // called for each performative; may be nil
 	// releases is an optional callback for each performative. It returns true for an abandon that must be sent with the
 	// AMQP outcome "released" instead, which does not raise the delivery count.
@@ -54,7 +55,11 @@ type frame struct {
 	head    []byte // the header and the performative
 	payload []byte
 	format  uint64 // the message format, in the first transfer of a message
+
+	transferFields int // how many bytes at the end of head are the fields of a transfer; zero in another frame
 }
+
+func (f frame) size() int { return len(f.head) + len(f.payload) }
 
 // filter consumes the next bytes of the AMQP stream, and returns the bytes that are ready to be passed on. The
 // returned slice is valid until the next call.
@@ -102,11 +107,16 @@ func (s *stream) filterFrame(raw []byte) {
 	}
 	var changed av.Value
 	if s.inbound {
+		s.counts.received(channel, kind, fields)
 		changed = s.mask.apply(channel, kind, list, fields[:])
 	}
 	switch {
 	case s.releases != nil && s.releases(channel, kind, fields):
 		changed = asReleased(list)
+	case kind == transfer:
+		f.transferFields = len(list)
+	case kind == flow && !s.inbound:
+		changed = s.counts.corrected(channel, list, fields)
 	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // a link on which the client receives
 		changed = withoutSizeLimit(list)
 	case kind == attach && s.inbound:
@@ -132,7 +142,7 @@ func (s *stream) filterFrame(raw []byte) {
 				f.payload = message
 			}
 		}
-		s.write(f)
+		s.writeSplit(f)
 		return
 	}
 	if b == nil {
@@ -142,7 +152,7 @@ func (s *stream) filterFrame(raw []byte) {
 		b = &backlog{incomplete: make(map[uint64][]*frame)}
 		s.held[channel] = b
 	}
-	kept := &frame{head: bytes.Clone(f.head), payload: bytes.Clone(f.payload), format: f.format}
+	kept := &frame{head: bytes.Clone(f.head), payload: bytes.Clone(f.payload), format: f.format, transferFields: f.transferFields}
 	b.frames = append(b.frames, kept)
 	switch handle := fields[fieldHandle].Unsigned(); {
 	case kind == end:
@@ -157,15 +167,14 @@ func (s *stream) filterFrame(raw []byte) {
 	}
 	if len(b.incomplete) == 0 {
 		for _, f := range b.frames {
-			s.write(*f)
+			s.writeSplit(*f)
 		}
 		delete(s.held, channel)
 	}
 }
 
 // rewriteAcross rewrites a message that is split over several transfer frames. If the message grows, the last frame
-// gets the extra bytes. An oversized frame does no harm: only incoming messages grow, and go-amqp accepts frames of any
-// size.
+// gets the extra bytes. Only incoming messages grow.
 func (s *stream) rewriteAcross(transfers []*frame) {
 	payloads := make([][]byte, len(transfers))
 	for i, f := range transfers {
@@ -185,7 +194,7 @@ func (s *stream) rewriteAcross(transfers []*frame) {
 }
 
 func (s *stream) write(f frame) {
-	s.output = binary.BigEndian.AppendUint32(s.output, uint32(len(f.head)+len(f.payload)))
+	s.output = binary.BigEndian.AppendUint32(s.output, uint32(f.size()))
 	s.output = append(append(s.output, f.head[4:]...), f.payload...)
 }
 

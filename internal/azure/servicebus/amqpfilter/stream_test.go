@@ -30,7 +30,7 @@ func transferOf(channel, handle byte, more bool, payload []byte) []byte {
 func TestStream_KeepsTheFramesOfEachChannelInOrder(t *testing.T) {
 	message := positions["value"](decimal)
 	escaped := escapeMessage(message)
-	flow, other := frameOf(1, 0x13, nil), transferOf(2, 0, false, ordinary(t))
+	credit, other := frameOf(1, flow, nil), transferOf(2, 0, false, ordinary(t))
 	start := transferOf(1, 0, true, message[:5])
 	abort := frameOf(1, transfer, message[5:], av.Value{av.Uint0}, null, null, null, null, null, null, null, null, av.Value{av.True})
 	whole, wholeEscaped := transferOf(1, 0, false, message), transferOf(1, 0, false, escaped)
@@ -41,8 +41,8 @@ func TestStream_KeepsTheFramesOfEachChannelInOrder(t *testing.T) {
 	for name, c := range map[string]struct{ in, want [][]byte }{
 		"one frame": {[][]byte{whole}, [][]byte{wholeEscaped}},
 		"two frames": {
-			[][]byte{start, flow, other, transferOf(1, 0, false, message[5:])},
-			[][]byte{other, transferOf(1, 0, true, escaped[:5]), flow, transferOf(1, 0, false, escaped[5:])},
+			[][]byte{start, credit, other, transferOf(1, 0, false, message[5:])},
+			[][]byte{other, transferOf(1, 0, true, escaped[:5]), credit, transferOf(1, 0, false, escaped[5:])},
 		},
 		"two links": {
 			[][]byte{start, transferOf(1, 1, false, message), transferOf(1, 0, false, message[5:])},
@@ -79,7 +79,7 @@ func TestStream_PassesAnotherProtocolAtOnce(t *testing.T) {
 
 func TestStream_PassesAnOrdinaryMessageWithoutAllocating(t *testing.T) {
 	in := slices.Concat(protocolHeader, transferOf(1, 0, false, ordinary(t)))
-	for _, s := range []*stream{{rewrite: escapeTransfer, inbound: true}, {rewrite: restoreTransfer}} {
+	for _, s := range []*stream{{rewrite: escapeTransfer, inbound: true, counts: newTransferCounts()}, {rewrite: restoreTransfer}} {
 		var out []byte
 		if n := testing.AllocsPerRun(10, func() { out = s.filter(in) }); n > 0 || !bytes.Equal(out, in) {
 			t.Errorf("%v allocations; got %x, want %x", n, out, in)
@@ -89,7 +89,7 @@ func TestStream_PassesAnOrdinaryMessageWithoutAllocating(t *testing.T) {
 
 func BenchmarkStream(b *testing.B) {
 	in := slices.Concat(protocolHeader, transferOf(1, 0, false, ordinary(b)))
-	for name, s := range map[string]*stream{"in": {rewrite: escapeTransfer, inbound: true}, "out": {rewrite: restoreTransfer}} {
+	for name, s := range map[string]*stream{"in": {rewrite: escapeTransfer, inbound: true, counts: newTransferCounts()}, "out": {rewrite: restoreTransfer}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				s.filter(in)
@@ -114,7 +114,7 @@ func FuzzStream(f *testing.F) {
 		r := newReleases(new(reports))
 		r.local[1] = &receiver{entity: "tasks", tags: map[uint32][16]byte{}, released: map[uint32][16]byte{0: {}}}
 		r.remote[1] = r.local[1]
-		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, observe: r.received}, {rewrite: restoreTransfer, releases: r.sent}} {
+		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, counts: newTransferCounts(), observe: r.received}, {rewrite: restoreTransfer, releases: r.sent, counts: newTransferCounts()}} {
 			divided := whole
 			var got []byte
 			for part := range slices.Chunk(in, int(chunk)+1) {

@@ -16,6 +16,9 @@ import (
 // maxCount is the most items that go-amqp accepts in a list, map or array.
 const maxCount = 65536
 
+// maxDepth is the depth of the innermost value that go-amqp accepts. The outermost has depth 0.
+const maxDepth = 63
+
 var prefix = []byte(av.Prefix)
 
 func standIn(v av.Value) av.Value { return av.Variable(av.String8, []byte(av.StandIn(v))) }
@@ -30,7 +33,7 @@ func escape(v av.Value, depth int) av.Value {
 		}
 	case av.Symbol8, av.Symbol32: // always escaped, because go-amqp would turn a symbol into a string
 	case av.List8, av.List32, av.Map8, av.Map32:
-		if depth < av.MaxDepth {
+		if depth < maxDepth {
 			if escaped, ok := escapeItems(v, depth); ok {
 				return escaped
 			}
@@ -40,11 +43,11 @@ func escape(v av.Value, depth int) av.Value {
 		// descriptor as a protocol element. So that value is not escaped part by part: standIn, below, replaces it
 		// whole.
 		descriptor, _ := v.Parts()
-		if code := descriptor.Unsigned(); depth < av.MaxDepth && (code < 0x10 || code > footer) {
+		if code := descriptor.Unsigned(); depth < maxDepth && (code < 0x10 || code > footer) {
 			return rewriteParts(v, depth, escapeName, escape)
 		}
 	case av.Array8, av.Array32:
-		if depth < av.MaxDepth && decodableArray(v, depth) {
+		if depth < maxDepth && decodableArray(v, depth) {
 			return nil
 		}
 	default:
