@@ -253,8 +253,13 @@ var exclusiveMutants = []mutant{
 	},
 	{
 		"O13", "a replay takes the key that it had freed", "core/exclusive/order.go",
-		`if d.Holder == a.Task {`, `if false {`,
+		`if d.Holder == a.claimID {`, `if false {`,
 		"../test/order.TestOrdered_ReplayIgnoresItsOldPlace",
+	},
+	{
+		"O13", "a replay keeps the entry with its former id", "core/exclusive/order_turn.go",
+		`a.claimID = c.ID`, `a.claimID = a.Task`,
+		"../test/order.TestOrdered_ReplayIgnoresThePlaceOfItsFormerID",
 	},
 	{
 		"O13", "a replay keeps its old entry in a page", "core/exclusive/order.go",

@@ -113,6 +113,25 @@ func TestOrdered_ReplayIgnoresItsOldPlace(t *testing.T) {
 	}
 }
 
+// The same holds if a new TypeFrom has given the task's message another id than its claim (exclusive/O13).
+func TestOrdered_ReplayIgnoresThePlaceOfItsFormerID(t *testing.T) {
+	inMarket(t, false, func(m *market) {
+		m.options = []oneeffect.Option{oneeffect.WithAttempts(1), oneeffect.WithDeadline(time.Minute)}
+		m.deploy(".messageId", "")
+		m.fail(func(listing) error { return errors.New("no response") })
+		m.burst(1, 0, 8)
+		time.Sleep(5 * time.Minute)
+		m.wantDeadLetters(9)
+		m.fail(nil)
+		m.deploy(".messageId", `"listing"`)
+		for _, n := range []int{8, 4, 1, 0} { // task 0 has kept the key
+			m.taskctl(fmt.Sprint("dead-letters replay s0-", n, " --out-of-order --reason mended"))
+			time.Sleep(5 * time.Second)
+		}
+		m.want(2*time.Minute, 1, 0, 8, 4, 1)
+	})
+}
+
 // A replay can remove the holder after the first waiter has read the item, and then reopen that claim (exclusive/O13). The test
 // makes that write itself, because the race is rare.
 func TestOrdered_FirstWaiterNoticesARemovedHolder(t *testing.T) {

@@ -253,14 +253,14 @@ func (k *Keys) dropOldPlace(ctx context.Context, key string, a *arrival, letter 
 		}
 		var stored *claim.Stored
 		if err == nil {
-			stored, err = k.Claims.StoredOnPrimary(ctx, a.Task) // after the item (X2)
+			stored, err = k.Claims.StoredOnPrimary(ctx, a.claimID) // after the item (X2)
 		}
 		if err != nil {
 			return err
 		}
 		if d.enterOriginals(originals); Free(key, stored) {
-			d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool { return e.Task == a.Task && e.before(a.Position) })
-			if d.Holder == a.Task {
+			d.Line = slices.DeleteFunc(d.Line, func(e Entry) bool { return a.owns(e) && e.before(a.Position) })
+			if d.Holder == a.claimID {
 				d.Holder, d.Since = "", now
 			}
 			d.enter(a.Entry)

@@ -23,8 +23,9 @@ type Identify func(delivery.Delivery) (key string, e Entry)
 func (t *Turn) Ordered() bool { return t.declared() && t.Handler.Ordered }
 
 // Survey accounts for the messages that precede that of an ordered task (O2). key and own are the results of identify for
-// that message. A replay out of order also drops its task's old place (O13). After an error, the message must stay locked.
-func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Identify) error {
+// that message. A replay out of order also drops its task's old place (O13), for which read is as in Overtaken. After an error,
+// the message must stay locked.
+func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Identify, read func() (*claim.Claim, error)) error {
 	d := t.Delivery
 	a := &arrival{Entry: own, source: t.Keys.sourceOf(d)}
 	if t.arrival = a; a.source == nil || !d.IsOriginal() {
@@ -37,6 +38,13 @@ func (t *Turn) Survey(ctx context.Context, key string, own Entry, identify Ident
 	}
 	if err := a.source.survey(ctx, d, key, identify); err != nil || !d.OutOfOrder() {
 		return err
+	}
+	c, err := read()
+	if err != nil {
+		return err
+	}
+	if a.claimID = a.Task; c != nil {
+		a.claimID = c.ID
 	}
 	return t.Keys.dropOldPlace(ctx, key, a, carriedPosition(d), d.BrokerNow())
 }

@@ -22,13 +22,14 @@ const whyOvertaken = "its handler is ordered, and later tasks with its key may h
 
 // admitInOrder is the part of exclusion.admit for an ordered task.
 func (g exclusion) admitInOrder(ctx context.Context) (later delivery.Settlement, admitted bool) {
-	c, overtaken, err := g.turn.Overtaken(g.task.Run, func() (*claim.Claim, error) { return g.storedClaim(ctx) })
+	read := func() (*claim.Claim, error) { return g.storedClaim(ctx) }
+	c, overtaken, err := g.turn.Overtaken(g.task.Run, read)
 	if overtaken {
 		return g.rejectOvertaken(ctx, c), false
 	}
 	if err == nil {
 		key, own := g.entry(ctx)
-		err = g.turn.Survey(ctx, key, own, g.identify)
+		err = g.turn.Survey(ctx, key, own, g.identify, read)
 	}
 	if err == nil {
 		return later, true
