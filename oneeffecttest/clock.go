@@ -29,7 +29,7 @@ func withClock(t *testing.T, realTime bool, f func(*testing.T, *control.Hub)) (l
 		f(t, hub.Load())
 	})
 	for _, g := range leaked {
-		if !g.InBlockedSend() && !g.RenewsToken() {
+		if !g.RenewsToken() {
 			return &finding{problem: "a goroutine was still blocked when the test ended. A handler must wait for its goroutines, and a test must stop its own in t.Cleanup."}
 		}
 	}

@@ -72,15 +72,10 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 	})
 	h.leaked = len(leaked) > 0
 	for _, g := range leaked {
-		if !g.RenewsToken() && !abandonedSend(g) {
+		if !g.RenewsToken() {
 			h.problems = append(h.problems, "leaked goroutine: "+string(g))
 		}
 	}
-}
-
-// abandonedSend reports whether g is a send that is blocked for ever in go-amqp, and that watchdog.Watchdog has given up on.
-func abandonedSend(g bubble.Goroutine) bool {
-	return g.InBlockedSend() && strings.Contains(string(g), "watchdog.(*Watchdog).run")
 }
 
 // head is the first line of a goroutine's stack.

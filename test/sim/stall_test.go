@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"oneeffect/internal/wiring/embedded/bubble"
 )
 
 var (
@@ -32,13 +30,12 @@ func failIfStalled(seed uint64, again string) (stop func()) {
 	return func() { watchdog.Stop() }
 }
 
-// stalling returns the stacks of the goroutines that may stall a synctest bubble: those that are not durably
-// blocked, and those that are stuck in a send of go-amqp.
+// stalling returns the stacks of the goroutines that may stall a synctest bubble: those that are not durably blocked.
 func stalling() (all []string) {
 	stacks := make([]byte, 1<<24)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	for stack := range strings.SplitSeq(string(stacks), "\n\n") {
-		if state := head(stack); strings.Contains(state, "synctest bubble") && (!strings.Contains(state, "(durable)") || bubble.Goroutine(stack).InBlockedSend()) {
+		if state := head(stack); strings.Contains(state, "synctest bubble") && !strings.Contains(state, "(durable)") {
 			all = append(all, stack)
 		}
 	}

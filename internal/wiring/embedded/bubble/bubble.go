@@ -14,12 +14,6 @@ import (
 // Goroutine is the stack trace of one goroutine.
 type Goroutine string
 
-// InBlockedSend reports whether g is in a send of go-amqp 1.7.0. A send that is cancelled just as its session or
-// connection ends waits for ever to return its link credit. A peek or a lock renewal is such a send too.
-func (g Goroutine) InBlockedSend() bool {
-	return strings.Contains(string(g), "go-amqp.(*Sender).send(")
-}
-
 // RenewsToken reports whether g renews a link's token. If azservicebus 1.11.0 recovers a link while its client closes,
 // it restarts that renewal, and nothing stops it.
 func (g Goroutine) RenewsToken() bool {
