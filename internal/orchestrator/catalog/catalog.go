@@ -82,6 +82,7 @@ type Catalog struct {
 func New(o *orchestrator.Orchestrator, options Options) *Catalog {
 	options.MaxWaiters = cmp.Or(options.MaxWaiters, DefaultWaiters)
 	s := &Catalog{Options: options, Orchestrator: o}
+	s.readers.start() // a request can arrive before Follow has begun
 	s.backlog.wanted = make(chan struct{}, 1)
 	o.Wake = s.waiters.wake
 	return s

@@ -78,7 +78,9 @@ func (r *readers) await(ctx context.Context, follow time.Duration) error {
 func (r *readers) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.caughtUp, r.resumed = make(chan struct{}), time.Now()
+	if r.resumed = time.Now(); r.caughtUp == nil {
+		r.caughtUp = make(chan struct{})
+	}
 }
 
 // suspend marks the change feed as suspended, and returns a channel that the next request closes. If clients still

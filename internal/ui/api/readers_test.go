@@ -241,3 +241,17 @@ func TestReaders_WaitForTheFirstLoad(t *testing.T) {
 		}
 	})
 }
+
+// The server can accept a request before the index has begun to load. That request waits too (catalog/O3).
+func TestReaders_WaitBeforeTheLoadHasBegun(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("early")
+		defer env.Fixture.Go(func(ctx context.Context) error {
+			time.Sleep(time.Second)
+			return env.Follow(ctx)
+		})()
+		if got := ids(getPage(env, "/v1/executions")); got != "early" {
+			t.Errorf("the list has %q", got)
+		}
+	})
+}
