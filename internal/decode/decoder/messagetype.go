@@ -140,8 +140,8 @@ func hasMessageID(messageType, id string) bool {
 	return len(id) >= shortestID && strings.Contains(messageType, id) && uuidText.FindString(id) != id
 }
 
-// ResendTypes returns a test for the other types that the message's default type could be with another id. It
-// ignores -type-from, and returns nil if that type has no id, or the message is unreadable.
+// ResendTypes returns a test for the other types that the message's default type could be with another id, or
+// without one. It ignores -type-from, and returns nil if that type has no id, or the message is unreadable.
 func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(messageType string) bool {
 	m, err := c.read(ctx, d)
 	if err != nil {
@@ -154,11 +154,18 @@ func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(me
 	} else if !uuidText.MatchString(own) {
 		return nil
 	}
+	bare := lettersAndDigits(uuidText.ReplaceAllString(strings.Join(parts, ""), "")) // an id usually comes with a separator
 	for i, part := range parts {
 		parts[i] = uuidText.ReplaceAllLiteralString(regexp.QuoteMeta(Storable(part)), uuidText.String())
 	}
 	like := regexp.MustCompile("(?s)^" + strings.Join(parts, ".+") + "$")
-	return func(messageType string) bool { return messageType != own && like.MatchString(messageType) }
+	return func(messageType string) bool {
+		return messageType != own && (like.MatchString(messageType) || lettersAndDigits(messageType) == bare)
+	}
+}
+
+func lettersAndDigits(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }), "")
 }
 
 // typePath returns the value of -type-from that gives the message its default type.

@@ -92,7 +92,7 @@ func (in *Inspector) underOtherType(ctx context.Context, f refused) (deadletter.
 			return deadletter.Resend{}, err
 		}
 		if c != nil && !c.HasTypeFrom() { // with that flag, the operator has declared such types to be different tasks
-			return deadletter.Resend{Kind: deadletter.ResendFound, Why: "a task with this key already exists under a type with another id" + worker.DiscardResend(c)}, nil
+			return deadletter.Resend{Kind: deadletter.ResendFound, Why: "a task with this key already exists under a type with another id or none" + worker.DiscardResend(c)}, nil
 		}
 	}
 	if recorded >= registry.MaxScopes {

@@ -86,6 +86,37 @@ func TestResend_UnderAnotherType(t *testing.T) {
 	}
 }
 
+// The producer may have begun to put ids into its types after the first message (deadletter/O15).
+func TestResend_OfATypeWithoutAnID(t *testing.T) {
+	for _, id := range []string{"00000000-0000-4000-8000-%012d", "message-%d"} {
+		inShop(t, false, func(t *testing.T, s *shop) {
+			typed := func(subject, key string, n int) *azservicebus.Message {
+				m := order(key)
+				m.MessageID = new(fmt.Sprintf(id, n))
+				m.Subject = new(strings.Replace(subject, "ID", *m.MessageID, 1))
+				return m
+			}
+			s.redeploy(func(*workersvc.Config) {})
+			s.send("orders", typed("Order.Placed", "a", 0))
+			resends := []string{"Order.Placed/ID", "Order.Placed-ID", "ID Order.Placed", "Order.ID.Placed"}
+			for n, subject := range resends {
+				s.send("orders", typed(subject, "a", 1+n))
+			}
+			s.send("orders", typed("Order.Cancelled/ID", "a", 8), typed("Order.Placed/ID", "b", 9))
+			s.redeploy(func(c *workersvc.Config) { c.TypeFrom = `"placed"` })
+			letters := s.letters()[1:] // the first is that of the original, which the carrier has rejected
+			if len(letters) != len(resends)+2 {
+				t.Fatalf("got %d dead letters", len(letters))
+			}
+			for n, m := range letters {
+				if err := m.CheckReplay(fixed); (err != nil) != (n < len(resends)) {
+					t.Errorf("the replay of message %d returns %v", n, err)
+				}
+			}
+		})
+	}
+}
+
 // With -strict-key, release 0.8.0 dead-letters a resend without looking for its claim.
 func TestResend_DeadLetterOfAnEarlierRelease(t *testing.T) {
 	inShop(t, false, func(t *testing.T, s *shop) {
