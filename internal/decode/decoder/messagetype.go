@@ -99,6 +99,13 @@ func handlerName(messageType string) string {
 
 var uuidText = regexp.MustCompile(`[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}`)
 
+// finalUUID matches a UUID without dashes at the end of a type. After a word such as Placed, uuidText would begin too early.
+var finalUUID = regexp.MustCompile(`[0-9a-fA-F]{32}$`)
+
+func replaceUUIDs(s, with string) string {
+	return uuidText.ReplaceAllLiteralString(finalUUID.ReplaceAllLiteralString(s, with), with)
+}
+
 const (
 	shortestID   = 8 // a shorter MessageId may occur in a type by chance
 	shortestUUID = 32
@@ -115,8 +122,11 @@ func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) 
 		id, rest = "its MessageId", strings.ReplaceAll(t, d.OriginalID, "")
 		stable = `.messageId as $id | %s | split($id) | join("")`
 	case len(t) >= shortestUUID && uuidText.MatchString(t):
-		id, rest = "a UUID", uuidText.ReplaceAllString(t, "")
-		stable = `%s | gsub("` + uuidText.String() + `"; "")`
+		id, rest = "a UUID", replaceUUIDs(t, "")
+		if stable = "%s"; finalUUID.MatchString(t) {
+			stable += ` | sub("` + finalUUID.String() + `"; "")`
+		}
+		stable += ` | gsub("` + uuidText.String() + `"; "")`
 	default:
 		return ""
 	}
@@ -140,9 +150,19 @@ func hasMessageID(messageType, id string) bool {
 	return len(id) >= shortestID && strings.Contains(messageType, id) && uuidText.FindString(id) != id
 }
 
-// ResendTypes returns a test for the other types that the message's default type could be with another id, or
-// without one. It ignores -type-from, and returns nil if that type has no id, or the message is unreadable.
-func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(messageType string) bool {
+// Likeness is how another type compares with a type that has an id.
+type Likeness int
+
+// The degrees of Likeness.
+const (
+	Unlike  Likeness = iota
+	PartOf           // it may be what the producer sent before it added an id, with a separator or a word
+	OtherID          // it differs only in the id
+)
+
+// ResendTypes returns a comparison with the message's default type. It ignores -type-from, and returns nil if that type has
+// no id, or the message is unreadable.
+func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(messageType string) Likeness {
 	m, err := c.read(ctx, d)
 	if err != nil {
 		return nil
@@ -154,13 +174,19 @@ func (c *Consumer) ResendTypes(ctx context.Context, d delivery.Delivery) func(me
 	} else if !uuidText.MatchString(own) {
 		return nil
 	}
-	bare := lettersAndDigits(uuidText.ReplaceAllString(strings.Join(parts, ""), "")) // an id usually comes with a separator
+	bare := lettersAndDigits(replaceUUIDs(strings.Join(parts, " "), ""))
 	for i, part := range parts {
-		parts[i] = uuidText.ReplaceAllLiteralString(regexp.QuoteMeta(Storable(part)), uuidText.String())
+		parts[i] = replaceUUIDs(regexp.QuoteMeta(Storable(part)), uuidText.String())
 	}
 	like := regexp.MustCompile("(?s)^" + strings.Join(parts, ".+") + "$")
-	return func(messageType string) bool {
-		return messageType != own && (like.MatchString(messageType) || lettersAndDigits(messageType) == bare)
+	return func(messageType string) Likeness {
+		switch {
+		case messageType != own && like.MatchString(messageType):
+			return OtherID
+		case strings.Contains(bare, lettersAndDigits(messageType)):
+			return PartOf
+		}
+		return Unlike
 	}
 }
 

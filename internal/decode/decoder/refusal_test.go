@@ -122,6 +122,7 @@ func TestRefusal_OfATypeWithAnIDOffersTwoWorkingFlags(t *testing.T) {
 		}{
 			{"Placed/", uuids, [2]string{"m1", "m2"}},
 			{"Placed/", uuids, uuids},
+			{"Placed", [2]string{"0f8fad5bd9cb469fa16570867728950e", uuids[1]}, [2]string{"m1", "m2"}}, // "aced" is hexadecimal too
 			{"Placed/", [2]string{"message-1", "message-2"}, [2]string{"message-1", "message-2"}},
 			{"", uuids, [2]string{"m1", "m2"}},
 		} {

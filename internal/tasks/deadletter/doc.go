@@ -32,7 +32,7 @@
 //	O13 A start-over or repair of a task that has received a signal requires ForgetSignals. Even then, a
 //	    replay of a selection skips that task, unless the selection is by its key.
 //	O15 A refused message whose key has, or may have, another task never has the effect none, and is not replayed in
-//	    a selection. It is not replayed at all if that task has its payload, or its type with another id or none.
+//	    a selection. It is not replayed at all if that task has its payload, or its type with another id.
 //	O16 The replay of an ordered task that has kept neither its key nor its place requires OutOfOrder, and no resolve
 //	    lets such a task continue.
 package deadletter

@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -22,8 +23,9 @@ var uncheckedResend = deadletter.Resend{
 // refused is what the workers' registered settings show about a message that may have been refused (worker/W17).
 type refused struct {
 	key        string
-	claimIDs   []string          // the ids that it would have had without the refusal
-	resendType func(string) bool // nil unless its default type has an id
+	runsAs     string                        // the id of the claim that its replay would use
+	claimIDs   []string                      // the ids that it would have had without the refusal
+	resendType func(string) decoder.Likeness // nil unless its default type has an id
 }
 
 func (r Registered) refused(ctx context.Context, dead delivery.Dead) refused {
@@ -36,7 +38,7 @@ func (r Registered) refused(ctx context.Context, dead delivery.Dead) refused {
 		if f.resendType = w.consumer.ResendTypes(ctx, asReceived(dead)); w.KeyFunc {
 			continue
 		}
-		if f.key = t.BusinessKey; t.Refusal != nil {
+		if f.key, f.runsAs = t.BusinessKey, t.ExecutionID; t.Refusal != nil {
 			f.claimIDs = append(f.claimIDs, decoder.ClaimID(w.Consumer, t.Origin.Type, f.key))
 		}
 	}
@@ -69,8 +71,8 @@ func (in *Inspector) inspectResend(ctx context.Context, m *deadletter.Message) (
 	return nil
 }
 
-// underOtherType looks for the key's claim under each recorded type that differs from the message's only in its id.
-// A claim without an effect counts too, because its own dead letter or retry can still run.
+// underOtherType looks for the key's claim under each recorded type that differs from the message's only in its id,
+// or is a part of it. A claim without an effect counts too, because its own dead letter or retry can still run.
 func (in *Inspector) underOtherType(ctx context.Context, f refused) (deadletter.Resend, error) {
 	if f.resendType == nil || in.Scopes == nil {
 		return uncheckedResend, nil
@@ -79,24 +81,30 @@ func (in *Inspector) underOtherType(ctx context.Context, f refused) (deadletter.
 	if err != nil {
 		return deadletter.Resend{}, err
 	}
+	var found deadletter.Resend
 	recorded := 0
 	for _, s := range scopes {
 		if s.Consumer != in.Consumer {
 			continue
 		}
-		if recorded++; !f.resendType(s.Type) {
+		recorded++
+		likeness := f.resendType(s.Type)
+		if likeness == decoder.Unlike {
 			continue
 		}
-		c, err := in.readClaim(ctx, decoder.ClaimID(s.Consumer, s.Type, f.key))
-		if err != nil {
+		switch c, err := in.readClaim(ctx, decoder.ClaimID(s.Consumer, s.Type, f.key)); {
+		case err != nil:
 			return deadletter.Resend{}, err
-		}
-		if c != nil && !c.HasTypeFrom() { // with that flag, the operator has declared such types to be different tasks
-			return deadletter.Resend{Kind: deadletter.ResendFound, Why: "a task with this key already exists under a type with another id or none" + worker.DiscardResend(c)}, nil
+		case c == nil:
+		case likeness == decoder.PartOf && c.ID != f.runsAs:
+			found = deadletter.Resend{Kind: deadletter.ResendUnchecked, Why: fmt.Sprintf(
+				"a task with this key exists under a similar type without the id (claim %s, %s): discard this message, unless it is another event", c.ID, c.Status)}
+		case likeness == decoder.OtherID && !c.HasTypeFrom(): // with that flag, the operator has declared such types to be different tasks
+			return deadletter.Resend{Kind: deadletter.ResendFound, Why: "a task with this key already exists under a type with another id" + worker.DiscardResend(c)}, nil
 		}
 	}
-	if recorded >= registry.MaxScopes {
+	if recorded >= registry.MaxScopes && found.Kind == deadletter.NoResend {
 		return uncheckedResend, nil
 	}
-	return deadletter.Resend{}, nil
+	return found, nil
 }

@@ -98,7 +98,7 @@ func TestResend_OfATypeWithoutAnID(t *testing.T) {
 			}
 			s.redeploy(func(*workersvc.Config) {})
 			s.send("orders", typed("Order.Placed", "a", 0))
-			resends := []string{"Order.Placed/ID", "Order.Placed-ID", "ID Order.Placed", "Order.ID.Placed"}
+			resends := []string{"Order.Placed/ID", "Order.Placed-ID", "ID Order.Placed", "Order.ID.Placed", "Order.Placed for ID"}
 			for n, subject := range resends {
 				s.send("orders", typed(subject, "a", 1+n))
 			}
@@ -109,10 +109,19 @@ func TestResend_OfATypeWithoutAnID(t *testing.T) {
 				t.Fatalf("got %d dead letters", len(letters))
 			}
 			for n, m := range letters {
-				if err := m.CheckReplay(fixed); (err != nil) != (n < len(resends)) {
-					t.Errorf("the replay of message %d returns %v", n, err)
+				if err := m.CheckReplay(fixed); (err != nil) != (n < len(resends)) || m.CheckReplay(asserted) != nil {
+					t.Errorf("the replay of message %d returns %v, and with an assertion %v", n, err, m.CheckReplay(asserted))
 				}
 			}
+
+			// A task that has run since the deployment counts too, unless the replay would find its claim.
+			s.redeploy(func(c *workersvc.Config) { c.TypeFrom = ".subject" })
+			s.send("orders", typed("Order.Placed", "b", 10))
+			if s.letters()[len(letters)].CheckReplay(fixed) == nil {
+				t.Error("order b would run under a second type")
+			}
+			s.redeploy(func(c *workersvc.Config) { c.TypeFrom = `.subject | split("/")[0]` })
+			s.Must(s.letters()[len(letters)].CheckReplay(fixed))
 		})
 	}
 }
