@@ -123,13 +123,11 @@ func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) 
 		stable = `.messageId as $id | %s | split($id) | join("")`
 	case len(t) >= shortestUUID && uuidText.MatchString(t):
 		id, rest = "a UUID", replaceUUIDs(t, "")
-		if stable = "%s"; finalUUID.MatchString(t) {
-			stable += ` | sub("` + finalUUID.String() + `"; "")`
-		}
-		stable += ` | gsub("` + uuidText.String() + `"; "")`
+		stable = `%s | sub("` + finalUUID.String() + `"; "") | gsub("` + uuidText.String() + `"; "")`
 	default:
 		return ""
 	}
+	stable += ` | sub("[ /:._#-]+$"; "")` // so that the result is the type that the producer sent before it appended an id
 	whole := c.typePath(ctx, m)
 	if stable = quoteFlag(fmt.Sprintf(stable, whole)); dotted(rest) == "" {
 		stable = NoType

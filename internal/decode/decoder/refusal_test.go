@@ -140,8 +140,9 @@ func TestRefusal_OfATypeWithAnIDOffersTwoWorkingFlags(t *testing.T) {
 				t.Fatalf("%s %s: got %q, want two values of -type-from", source.format, c.ids[0], description)
 			}
 			stable, whole := with(offers[0][1]+offers[0][2]), with(offers[1][1]+offers[1][2])
-			if first, resend := inputOf(t, stable, send(0)), inputOf(t, stable, send(1)); first.ExecutionID != resend.ExecutionID || first.Origin.Type != c.prefix || first.Refusal != nil {
-				t.Errorf("%s: got the types %q and %q, want %q", offers[0][0], first.Origin.Type, resend.Origin.Type, c.prefix)
+			want := strings.TrimSuffix(c.prefix, "/") // the type of a message without an id
+			if first, resend := inputOf(t, stable, send(0)), inputOf(t, stable, send(1)); first.ExecutionID != resend.ExecutionID || first.Origin.Type != want || first.Refusal != nil {
+				t.Errorf("%s: got the types %q and %q, want %q", offers[0][0], first.Origin.Type, resend.Origin.Type, want)
 			}
 			if got := inputOf(t, whole, send(0)); got.ExecutionID != inputOf(t, with(""), send(0)).ExecutionID || got.Refusal != nil {
 				t.Errorf("%s: got the type %q and %+v", offers[1][0], got.Origin.Type, got.Refusal)
