@@ -150,7 +150,7 @@ var receiptMutants = []mutant{
 	{
 		"P3", "the wait for an item does not grow after an outage", "core/projector/projector.go",
 		`d.Retries < d.Count`, `d.Retries < 1`,
-		"../test/sim.TestProjector_WaitsForOpeningCountDelayedByOutage",
+		"core/projector.TestHandle_WaitForMissingItemIsLimited",
 	},
 	{
 		"R3", "broker order replaces the version rule", "core/receipt/receipt.go",
