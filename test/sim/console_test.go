@@ -245,6 +245,7 @@ func (c queueConsole) sendRun(ctx context.Context, l deadletter.Message, m deliv
 	if err := l.RecordRepair(ctx, c.db.Claims(), storeTimeout, m); err != nil {
 		return err
 	}
+	stateOf[sentRuns](c.simulation).add(l.ClaimID, m)
 	if err := c.resubmit(ctx, m); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"oneeffect/client"
@@ -58,6 +59,24 @@ func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated b
 	return violated
 }
 
+// sentRuns has the latest run that a replay has requested, by claim id.
+type sentRuns struct {
+	mu     sync.Mutex
+	latest map[string]int
+}
+
+// add records the run that a replay requests, and returns the latest so far.
+func (r *sentRuns) add(claimID string, sent delivery.Dead) int {
+	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.latest == nil {
+		r.latest = map[string]int{}
+	}
+	r.latest[claimID] = max(r.latest[claimID], run)
+	return r.latest[claimID]
+}
+
 // checkQueuedAdvice runs after the operator has replayed the dead letter l. It checks that oneeffect advises waiting
 // until a worker has started the requested run, and no longer.
 func (s *simulation) checkQueuedAdvice(ctx context.Context, l deadletter.Message, sent delivery.Dead) {
@@ -69,11 +88,13 @@ func (s *simulation) checkQueuedAdvice(ctx context.Context, l deadletter.Message
 		return
 	}
 	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
+	latest := stateOf[sentRuns](s).add(l.ClaimID, sent)
 	situation := advice.OfClaim(stored, tasks.Letters{}, tasks.Conditions{Circumstances: claim.Circumstances{Now: time.Now()}})
 	waits := slices.ContainsFunc(situation.Advise(), func(step advice.Step) bool { return step.When == advice.RunQueued })
 	switch c := stored.Claim; {
 	case c.Status == claim.StatusFailed && c.Run < run && l.Claim.Status == claim.StatusFailed:
 		s.expect(checkAdvice, waits, "run %d of %s is queued, but the advice is to act again", run, l.CorrelationID)
+	case c.Status == claim.StatusFailed && c.Run < latest: // the replay of another dead letter has queued a later run
 	case c.Run > l.Claim.Run:
 		s.expect(checkAdvice, !waits, "run %d of %s has started, but the advice is to wait for it", run, l.CorrelationID)
 	}
