@@ -2,6 +2,7 @@ package queues_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -88,7 +89,7 @@ func TestResend_UnderAnotherType(t *testing.T) {
 
 // The producer may have begun to put ids into its types after the first message (deadletter/O15).
 func TestResend_OfATypeWithoutAnID(t *testing.T) {
-	for _, id := range []string{"00000000-0000-4000-8000-%012d", "message-%d"} {
+	for _, id := range []string{"00000000-0000-4000-8000-%012d", "%032d", "message-%d"} {
 		inShop(t, false, func(t *testing.T, s *shop) {
 			typed := func(subject, key string, n int) *azservicebus.Message {
 				m := order(key)
@@ -98,7 +99,7 @@ func TestResend_OfATypeWithoutAnID(t *testing.T) {
 			}
 			s.redeploy(func(*workersvc.Config) {})
 			s.send("orders", typed("Order.Placed", "a", 0))
-			resends := []string{"Order.Placed/ID", "Order.Placed-ID", "ID Order.Placed", "Order.ID.Placed", "Order.Placed for ID"}
+			resends := []string{"Order.Placed/ID", "Order.Placed-ID", "Order.PlacedID", "ID Order.Placed", "Order.ID.Placed", "Order.Placed for ID"}
 			for n, subject := range resends {
 				s.send("orders", typed(subject, "a", 1+n))
 			}
@@ -124,6 +125,30 @@ func TestResend_OfATypeWithoutAnID(t *testing.T) {
 			s.Must(s.letters()[len(letters)].CheckReplay(fixed))
 		})
 	}
+}
+
+// Another event may have a type that only looks like a resend's. It runs once, after an assertion (deadletter/O15).
+func TestResend_AnotherEventRunsAfterAnAssertion(t *testing.T) {
+	inShop(t, false, func(t *testing.T, s *shop) {
+		const placed, placedAgain = `{"id":"a","n":1}`, `{"id":"a","n":2}`
+		s.redeploy(func(*workersvc.Config) {})
+		s.send("orders", &azservicebus.Message{Subject: new("Placed"), Body: []byte(placed)})
+		s.send("orders", &azservicebus.Message{Subject: new("PlacedAgain/00000000-0000-4000-8000-000000000001"), Body: []byte(placedAgain)})
+		s.redeploy(func(c *workersvc.Config) { c.TypeFrom = `.subject | split("/")[0]` })
+		var second tasks.Action
+		second.IDs = []string{s.letters()[1].ID}
+
+		s.wantProgress(deadletter.Progress{Total: 1, Skipped: 1})(s.op.Replay(t.Context(), second, fixed))
+		time.Sleep(time.Minute)
+		if got := s.carrier.counts(); !maps.Equal(got, map[string]int{placed: 1}) {
+			t.Fatalf("without an assertion, got the calls %v", got)
+		}
+		s.wantProgress(deadletter.Progress{Total: 1, Done: 1})(s.op.Replay(t.Context(), second, asserted))
+		time.Sleep(time.Minute)
+		if got := s.carrier.counts(); !maps.Equal(got, map[string]int{placed: 1, placedAgain: 1}) {
+			t.Errorf("with an assertion, got the calls %v", got)
+		}
+	})
 }
 
 // With -strict-key, release 0.8.0 dead-letters a resend without looking for its claim.
