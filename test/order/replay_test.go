@@ -115,20 +115,39 @@ func TestOrdered_ReplayIgnoresItsOldPlace(t *testing.T) {
 
 // The same holds if a new TypeFrom has given the task's message another id than its claim (exclusive/O13).
 func TestOrdered_ReplayIgnoresThePlaceOfItsFormerID(t *testing.T) {
-	inMarket(t, false, func(m *market) {
-		m.options = []oneeffect.Option{oneeffect.WithAttempts(1), oneeffect.WithDeadline(time.Minute)}
-		m.deploy(".messageId", "")
-		m.fail(func(listing) error { return errors.New("no response") })
-		m.burst(1, 0, 8)
-		time.Sleep(5 * time.Minute)
-		m.wantDeadLetters(9)
-		m.fail(nil)
-		m.deploy(".messageId", `"listing"`)
-		for _, n := range []int{8, 4, 1, 0} { // task 0 has kept the key
-			m.taskctl(fmt.Sprint("dead-letters replay s0-", n, " --out-of-order --reason mended"))
-			time.Sleep(5 * time.Second)
-		}
-		m.want(2*time.Minute, 1, 0, 8, 4, 1)
+	t.Run("as the last holder", func(t *testing.T) {
+		inMarket(t, false, func(m *market) {
+			const sellers = 20
+			m.deploy(".messageId", "")
+			m.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: http.StatusServiceUnavailable})
+			m.fail(func(listing) error { return oneeffect.Permanent(errors.New("refused")) })
+			m.burst(sellers, 0, 4)
+			time.Sleep(time.Minute)
+			m.fail(nil)
+			m.deploy(".messageId", `"listing"`)
+			time.Sleep(time.Minute)
+			m.stopAll() // so that the replays arrive together
+			m.taskctl("dead-letters replay --all --out-of-order --reason mended")
+			m.start(3)
+			m.want(time.Minute, sellers, upTo(4)...)
+		})
+	})
+	t.Run("as a waiter", func(t *testing.T) {
+		inMarket(t, false, func(m *market) {
+			m.options = []oneeffect.Option{oneeffect.WithAttempts(1), oneeffect.WithDeadline(time.Minute)}
+			m.deploy(".messageId", "")
+			m.fail(func(listing) error { return errors.New("no response") })
+			m.burst(1, 0, 8)
+			time.Sleep(5 * time.Minute)
+			m.wantDeadLetters(9)
+			m.fail(nil)
+			m.deploy(".messageId", `"listing"`)
+			for _, n := range []int{8, 4, 1, 0} { // task 0 has kept the key
+				m.taskctl(fmt.Sprint("dead-letters replay s0-", n, " --out-of-order --reason mended"))
+				time.Sleep(5 * time.Second)
+			}
+			m.want(2*time.Minute, 1, 0, 8, 4, 1)
+		})
 	})
 }
 
