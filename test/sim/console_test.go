@@ -245,10 +245,10 @@ func (c queueConsole) sendRun(ctx context.Context, l deadletter.Message, m deliv
 	if err := l.RecordRepair(ctx, c.db.Claims(), storeTimeout, m); err != nil {
 		return err
 	}
-	stateOf[sentRuns](c.simulation).add(l.ClaimID, m)
 	if err := c.resubmit(ctx, m); err != nil {
 		return err
 	}
+	stateOf[sentRuns](c.simulation).add(l.ClaimID, m)
 	// As in taskctl, the replay has succeeded even if it cannot be recorded in the claim.
 	if err := l.RecordQueuedRun(ctx, c.db.Claims(), storeTimeout, m); err == nil {
 		c.checkQueuedAdvice(ctx, l, m)

@@ -59,14 +59,13 @@ func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated b
 	return violated
 }
 
-// sentRuns has the latest run that a replay has requested, by claim id.
+// sentRuns has the latest run that a replay has sent, by claim id.
 type sentRuns struct {
 	mu     sync.Mutex
 	latest map[string]int
 }
 
-// add records the run that a replay requests, and returns the latest so far.
-func (r *sentRuns) add(claimID string, sent delivery.Dead) int {
+func (r *sentRuns) add(claimID string, sent delivery.Dead) {
 	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,6 +73,11 @@ func (r *sentRuns) add(claimID string, sent delivery.Dead) int {
 		r.latest = map[string]int{}
 	}
 	r.latest[claimID] = max(r.latest[claimID], run)
+}
+
+func (r *sentRuns) latestOf(claimID string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return r.latest[claimID]
 }
 
@@ -88,7 +92,7 @@ func (s *simulation) checkQueuedAdvice(ctx context.Context, l deadletter.Message
 		return
 	}
 	run, _ := strconv.Atoi(sent.Text(delivery.PropertyRun))
-	latest := stateOf[sentRuns](s).add(l.ClaimID, sent)
+	latest := stateOf[sentRuns](s).latestOf(l.ClaimID)
 	situation := advice.OfClaim(stored, tasks.Letters{}, tasks.Conditions{Circumstances: claim.Circumstances{Now: time.Now()}})
 	waits := slices.ContainsFunc(situation.Advise(), func(step advice.Step) bool { return step.When == advice.RunQueued })
 	switch c := stored.Claim; {
