@@ -99,11 +99,11 @@ func handlerName(messageType string) string {
 
 var uuidText = regexp.MustCompile(`[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}`)
 
-// finalUUID matches a UUID without dashes at the end of a type. After a word such as Placed, uuidText would begin too early.
-var finalUUID = regexp.MustCompile(`[0-9a-fA-F]{32}$`)
+// finalUUID matches a UUID without dashes at the end of a word. In PlacedUUID, uuidText would begin too early, at "aced".
+var finalUUID = regexp.MustCompile(`[0-9a-fA-F]{32}(?<next>[^0-9a-zA-Z]|$)`)
 
 func replaceUUIDs(s, with string) string {
-	return uuidText.ReplaceAllLiteralString(finalUUID.ReplaceAllLiteralString(s, with), with)
+	return uuidText.ReplaceAllLiteralString(finalUUID.ReplaceAllString(s, with+"${next}"), with)
 }
 
 const (
@@ -111,25 +111,30 @@ const (
 	shortestUUID = 32
 )
 
+// withoutIDs returns an expression that removes every kind of id from the type at path, and then a separator at its end. It must
+// suit the queue's other messages too, because idInType accepts any result of -type-from.
+func withoutIDs(path string) string {
+	return fmt.Sprintf(`.messageId as $id | %s | if ($id | utf8bytelength) < %d then . else split($id) | join("") end | gsub("%s"; .next) | gsub("%s"; "") | sub("[ /:._#-]+$"; "")`,
+		path, shortestID, finalUUID, uuidText)
+}
+
 // idInType returns the description of a refusal if the message's default type contains its MessageId or a UUID, and
 // otherwise "". The type is part of the claim id, so a resend with a new id would be no duplicate.
 func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) string {
-	var id, stable, rest string
+	var id, rest string
 	switch t := m.messageType; {
 	case c.options.TypeFrom != "":
 		return ""
 	case hasMessageID(t, d.OriginalID):
 		id, rest = "its MessageId", strings.ReplaceAll(t, d.OriginalID, "")
-		stable = `.messageId as $id | %s | split($id) | join("")`
 	case len(t) >= shortestUUID && uuidText.MatchString(t):
 		id, rest = "a UUID", replaceUUIDs(t, "")
-		stable = `%s | sub("` + finalUUID.String() + `"; "") | gsub("` + uuidText.String() + `"; "")`
 	default:
 		return ""
 	}
-	stable += ` | sub("[ /:._#-]+$"; "")` // so that the result is the type that the producer sent before it appended an id
 	whole := c.typePath(ctx, m)
-	if stable = quoteFlag(fmt.Sprintf(stable, whole)); dotted(rest) == "" {
+	stable := quoteFlag(withoutIDs(whole))
+	if dotted(rest) == "" {
 		stable = NoType
 		if c.options.Type == "" {
 			stable += " with -type HANDLER"

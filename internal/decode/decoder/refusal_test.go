@@ -151,6 +151,33 @@ func TestRefusal_OfATypeWithAnIDOffersTwoWorkingFlags(t *testing.T) {
 	}
 }
 
+// A queue's producers may use several kinds of id. The flag that one dead letter offers ends the refusal of them all.
+func TestRefusal_OffersAFlagThatRemovesEveryKindOfID(t *testing.T) {
+	const dashless = "0f8fad5bd9cb469fa16570867728950e"
+	messages := []struct{ subject, messageID, want string }{
+		{"Placed/0f8fad5b-d9cb-469f-a165-70867728950e", "m1", "Placed"},
+		{"Placed/message-1", "message-1", "Placed"},
+		{"Placed" + dashless + ".v1", "1", "Placed.v1"},
+		{"Placed" + dashless + "_v1", "1", "Placed_v1"},
+		{dashless + "Cancelled", "m1", "Cancelled"},
+	}
+	deliver := func(subject, messageID string) delivery.Delivery {
+		d := fresh(`{}`, "", nil)
+		d.Subject, d.MessageID, d.OriginalID = subject, messageID, messageID
+		return d
+	}
+	plain := consumer(t, Options{Format: FormatJSON, Type: "ship"}, "ship")
+	for _, refused := range messages {
+		offer := offeredTypeFrom.FindStringSubmatch(refusalOf(t, plain, deliver(refused.subject, refused.messageID)))
+		mended := consumer(t, Options{Format: FormatJSON, Type: "ship", TypeFrom: offer[1]}, "ship")
+		for _, m := range messages {
+			if got := inputOf(t, mended, deliver(m.subject, m.messageID)).Origin.Type; got != m.want {
+				t.Errorf("the flag offered for %s turns %s into %q, want %q", refused.subject, m.subject, got, m.want)
+			}
+		}
+	}
+}
+
 func TestRefusal_IgnoresAShortMessageIDInTheType(t *testing.T) {
 	d := fresh(`{}`, "", nil)
 	d.Subject, d.MessageID, d.OriginalID = "Placed.v1", "1", "1"
