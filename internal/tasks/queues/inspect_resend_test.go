@@ -151,6 +151,35 @@ func TestResend_AnotherEventRunsAfterAnAssertion(t *testing.T) {
 	})
 }
 
+// After a rollback has removed -type-from, the message of an unfinished task looks like its resend (deadletter/O15).
+func TestResend_OfAnUnfinishedTaskNamesTheLostFlag(t *testing.T) {
+	inShop(t, false, func(t *testing.T, s *shop) {
+		s.redeploy(func(*workersvc.Config) {})
+		s.Must(s.db.Finder().AddScopes(t.Context(), []registry.Scope{{Consumer: "orders", Type: "Placed"}}))
+		tasksByKey := []struct {
+			key            string
+			status         claim.Status
+			typeFrom, lost bool
+		}{{"a", claim.StatusInProgress, true, true}, {"b", claim.StatusCompleted, true, false}, {"c", claim.StatusInProgress, false, false}}
+		for _, task := range tasksByKey {
+			origin := claim.Origin{Consumer: "orders", Type: "Placed", Key: task.key, TypeFrom: task.typeFrom}
+			c := claim.Claim{ID: decoder.ClaimID("orders", "Placed", task.key), Status: task.status, TTL: 86400, Fingerprint: "f", Origin: &origin}
+			_, err := s.db.Claims().Record(c.ID).Create(t.Context(), c)
+			s.Must(err)
+			m := order(task.key)
+			m.Subject = new("Placed/00000000-0000-4000-8000-000000000001")
+			s.send("orders", m)
+		}
+		for i, task := range tasksByKey {
+			if m := s.letters()[i]; strings.Contains(m.Why, "-type-from") != task.lost || m.CheckReplay(fixed) == nil {
+				t.Errorf("%+v: got the advice %q, and the replay returns %v", task, m.Why, m.CheckReplay(fixed))
+			}
+		}
+		s.redeploy(func(c *workersvc.Config) { c.TypeFrom = `.subject | split("/")[0]` })
+		s.Must(s.letters()[0].CheckReplay(fixed))
+	})
+}
+
 // With -strict-key, release 0.8.0 dead-letters a resend without looking for its claim.
 func TestResend_DeadLetterOfAnEarlierRelease(t *testing.T) {
 	inShop(t, false, func(t *testing.T, s *shop) {
