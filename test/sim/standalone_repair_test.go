@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -18,7 +19,9 @@ import (
 	"oneeffect/internal/core/wire"
 	"oneeffect/internal/decode/decoder"
 	"oneeffect/internal/message"
+	"oneeffect/internal/tasks"
 	"oneeffect/internal/tasks/deadletter"
+	"oneeffect/internal/tasks/queues"
 	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -124,6 +127,54 @@ func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) {
 		w.drain(ordersQueue)
 		w.wantLedger("/customers", 3, 1)
 	})
+}
+
+// A repair's message is lost, and the producer's resend of the old payload expires in the queue. That dead letter names
+// neither a claim nor a run, but the task can be repaired through it (claim/C33).
+func TestStandaloneRepair_ThroughAnExpiredResend(t *testing.T) {
+	for runs := 1; runs <= 2; runs++ {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
+			_, stop := w.standaloneWorker("worker-1", ordersQueue)
+			original := w.rejectedOrder(ordersQueue, plainOrder("7"))
+			removeLetter := func() {
+				_, err := w.bus.DeadLetters("orders").Remove(t.Context(), []delivery.Ref{original.Ref()})
+				w.Must(err)
+			}
+			for range runs - 1 {
+				w.failCalls(http.StatusBadRequest, 1)
+				w.resubmit(ordersQueue, original, deadletter.ReplayOptions{})
+				removeLetter()
+				original = w.newestDead(ordersQueue)
+			}
+			repair := deadletter.ReplayOptions{Reason: "corrected", Body: edited(original)}
+			lost, err := original.Replay(repair)
+			w.Must(err)
+			w.Must(original.RecordRepair(t.Context(), w.db.Claims(), storeTimeout, lost))
+			w.Must(original.RecordQueuedRun(t.Context(), w.db.Claims(), storeTimeout, lost))
+			removeLetter()
+			stop()
+			resend := plainOrder("7")
+			resend.TimeToLive = new(3 * time.Second)
+			w.produce(ordersQueue, resend)
+			time.Sleep(time.Minute)
+			w.standaloneWorker("worker-2", ordersQueue)
+			time.Sleep(time.Minute)
+
+			fleet, err := w.db.Fleet(t.Context())
+			w.Must(err)
+			op := &queues.Source{From: ordersQueue, Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Fleet: fleet, Timeout: storeTimeout}
+			letters, err := firstLetters(t.Context(), op, deadletter.Filter{}, 10)
+			if err != nil || len(letters) != 1 || letters[0].Reason != "TTLExpiredException" || letters[0].ClaimID != original.ClaimID {
+				t.Fatalf("got the dead letters %+v, %v", letters, err)
+			}
+			if _, err := letters[0].Replay(deadletter.ReplayOptions{}); !errors.Is(err, deadletter.ErrSuperseded) {
+				t.Errorf("a replay of the old payload returns %v", err)
+			}
+			w.Must(undone(op.Replay(t.Context(), tasks.Action{Selection: tasks.Selection{IDs: []string{letters[0].ID}}}, repair)))
+			w.drain(ordersQueue)
+			w.wantLedger("/customers", runs+1, 1)
+		})
+	}
 }
 
 func TestStandaloneRepair_OfAMessageWithoutAClaim(t *testing.T) {

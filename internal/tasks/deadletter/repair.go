@@ -58,7 +58,8 @@ func (m Message) refuseRepairOfClaim() error {
 		return fmt.Errorf("its task has not failed, and a retry is due at %s: wait for the result or, if that message has expired, until then", c.NotBefore.UTC().Format(time.RFC3339))
 	case c.Status == claim.StatusInProgress:
 		return errors.New(m.whyUnfinished())
-	case m.OfAnotherRun() && m.Verdict != PayloadConflict && m.Reason != message.InvalidMessage && !m.requestsQueuedRun():
+	case m.OfAnotherRun() && m.Verdict != PayloadConflict && m.Reason != message.InvalidMessage && !m.requestsQueuedRun() &&
+		c.PendingRepair() == nil: // a repair has removed the last run's dead letter, and its own message may be lost
 		return fmt.Errorf("it belongs to run %d, but the last failure is that of run %d: use that run's dead letter", m.Run, c.Run)
 	}
 	return m.Claim.Repairable()
