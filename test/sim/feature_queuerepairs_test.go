@@ -125,6 +125,8 @@ func (o *advisedOperator) repairQueued(r taskReport) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*consoleTimeout)
 	defer cancel()
 	op := o.taskOperator()
+	// Only the workers' settings lead from an expired resend to its claim. Like taskctl, continue if they cannot be read.
+	op.Fleet, _ = o.db.Fleet(ctx)
 	letters := o.lettersOf(ctx, op, r.id)
 	n := slices.IndexFunc(letters, func(l deadletter.Message) bool {
 		return l.Claim != nil && l.Claim.Run == r.run && !l.NeverRan() && l.Repairable() == nil
