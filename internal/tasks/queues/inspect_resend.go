@@ -98,10 +98,10 @@ func (in *Inspector) underOtherType(ctx context.Context, f refused) (deadletter.
 			return deadletter.Resend{}, err
 		case c == nil:
 		case likeness == decoder.PartOf && c.HasTypeFrom() && c.Status == claim.StatusInProgress && slices.Contains(f.claimIDs, f.runsAs):
-			return deadletter.Resend{Kind: deadletter.ResendUnchecked, Why: fmt.Sprintf(
+			found = deadletter.Resend{Kind: deadletter.ResendUnchecked, Why: fmt.Sprintf(
 				"a task with this key began under a -type-from that the workers now lack (claim %s, %s), and this may be its only message: "+
-					"do not discard it, but deploy that flag again and then replay it", c.ID, c.Status)}, nil
-		case likeness == decoder.PartOf && c.ID != f.runsAs:
+					"do not discard it, but deploy that flag again and then replay it", c.ID, c.Status)}
+		case likeness == decoder.PartOf && c.ID != f.runsAs && found.Kind == deadletter.NoResend:
 			found = deadletter.Resend{Kind: deadletter.ResendUnchecked, Why: fmt.Sprintf(
 				"a task with this key exists under a similar type without the id (claim %s, %s): discard this message, unless it is another event", c.ID, c.Status)}
 		case likeness == decoder.OtherID && !c.HasTypeFrom(): // with that flag, the operator has declared such types to be different tasks

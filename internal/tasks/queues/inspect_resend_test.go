@@ -180,6 +180,41 @@ func TestResend_OfAnUnfinishedTaskNamesTheLostFlag(t *testing.T) {
 	})
 }
 
+// Of several tasks with its key, the one that restricts a message most decides, in any order of their types (deadletter/O15).
+func TestResend_OfSeveralTasks(t *testing.T) {
+	const withID = "Order.Placed/00000000-0000-4000-8000-00000000000"
+	for _, c := range []struct {
+		other, want string
+		replayable  bool // with an assertion
+	}{
+		{withID + "1", "a type with another id", false},
+		{"Order", "-type-from", true},
+		{"Placed", "-type-from", true},
+	} {
+		for _, types := range [][]string{{"Order.Placed", c.other}, {c.other, "Order.Placed"}} {
+			inShop(t, false, func(t *testing.T, s *shop) {
+				s.redeploy(func(*workersvc.Config) {})
+				for _, messageType := range types {
+					origin := claim.Origin{Consumer: "orders", Type: messageType, Key: "a"}
+					task := claim.Claim{ID: decoder.ClaimID("orders", messageType, "a"), Status: claim.StatusCompleted, TTL: 86400, Fingerprint: "f", Origin: &origin}
+					if messageType != c.other {
+						origin.TypeFrom, task.Status = true, claim.StatusInProgress
+					}
+					_, err := s.db.Claims().Record(task.ID).Create(t.Context(), task)
+					s.Must(err)
+					s.Must(s.db.Finder().AddScopes(t.Context(), []registry.Scope{{Consumer: "orders", Type: messageType}}))
+				}
+				resend := order("a")
+				resend.Subject = new(withID + "2")
+				s.send("orders", resend)
+				if m := s.letters()[0]; !strings.Contains(m.Why, c.want) || (m.CheckReplay(asserted) == nil) != c.replayable {
+					t.Errorf("%q: got the advice %q, and an asserted replay returns %v", types, m.Why, m.CheckReplay(asserted))
+				}
+			})
+		}
+	}
+}
+
 // With -strict-key, release 0.8.0 dead-letters a resend without looking for its claim.
 func TestResend_DeadLetterOfAnEarlierRelease(t *testing.T) {
 	inShop(t, false, func(t *testing.T, s *shop) {
