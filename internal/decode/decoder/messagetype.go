@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -122,19 +123,24 @@ func withoutIDs(path string) string {
 // otherwise "". The type is part of the claim id, so a resend with a new id would be no duplicate.
 func (c *Consumer) idInType(ctx context.Context, d delivery.Delivery, m parsed) string {
 	var id, rest string
+	var several bool
 	switch t := m.messageType; {
 	case c.options.TypeFrom != "":
 		return ""
 	case hasMessageID(t, d.OriginalID):
 		id, rest = "its MessageId", strings.ReplaceAll(t, d.OriginalID, "")
+		several = uuidText.MatchString(rest)
 	case len(t) >= shortestUUID && uuidText.MatchString(t):
 		id, rest = "a UUID", replaceUUIDs(t, "")
+		several = len(slices.Compact(uuidText.FindAllString(t, -1))) > 1
 	default:
 		return ""
 	}
 	whole := c.typePath(ctx, m)
 	stable := quoteFlag(withoutIDs(whole))
-	if dotted(rest) == "" {
+	if several { // removing them all could merge the tasks of two tenants
+		id, stable = "several ids", "<an expression that keeps each id that a resend keeps, such as a tenant's>"
+	} else if dotted(rest) == "" {
 		stable = NoType
 		if c.options.Type == "" {
 			stable += " with -type HANDLER"

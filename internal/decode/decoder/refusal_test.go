@@ -178,6 +178,31 @@ func TestRefusal_OffersAFlagThatRemovesEveryKindOfID(t *testing.T) {
 	}
 }
 
+// One of several ids may be a tenant's. Without it, two tenants with the same key would share a task.
+func TestRefusal_OffersNoFlagThatRemovesSeveralIDs(t *testing.T) {
+	const id = "7c9e6679-7425-40de-944b-e07fc1f90ae7"
+	tenants := []string{"00000000-0000-4000-8000-000000000001", "00000000-0000-4000-8000-000000000002"}
+	for _, c := range []struct{ rest, messageID string }{{"/Placed/message-1", "message-1"}, {"/Placed/" + id, id}, {"/Placed/" + id, "m1"}, {"/" + id, "m1"}} {
+		deliver := func(tenant string) delivery.Delivery {
+			d := fresh(`{}`, "", nil)
+			d.Subject, d.MessageID, d.OriginalID = tenant+c.rest, c.messageID, c.messageID
+			return d
+		}
+		with := func(typeFrom string) *Consumer {
+			return consumer(t, Options{Format: FormatJSON, Type: "ship", TypeFrom: typeFrom}, "ship")
+		}
+		description := refusalOf(t, with(""), deliver(tenants[0]))
+		offers := offeredTypeFrom.FindAllStringSubmatch(description, -1)
+		if len(offers) != 1 {
+			t.Fatalf("%s: got %q, want one value of -type-from", c.rest, description)
+		}
+		mended := with(offers[0][1] + offers[0][2])
+		if inputOf(t, mended, deliver(tenants[0])).ExecutionID == inputOf(t, mended, deliver(tenants[1])).ExecutionID {
+			t.Errorf("%s: with %s, two tenants share a task", c.rest, offers[0][0])
+		}
+	}
+}
+
 func TestRefusal_IgnoresAShortMessageIDInTheType(t *testing.T) {
 	d := fresh(`{}`, "", nil)
 	d.Subject, d.MessageID, d.OriginalID = "Placed.v1", "1", "1"
