@@ -109,13 +109,14 @@ func (s *simulation) jumpsBetween(from, until time.Time) (n int) {
 }
 
 // checkRateUsed checks that workers use most of the rate limit while there is a backlog. It counts the requests
-// from the first call until every task has been called.
+// from the first call after the backlog is queued, until every task has been called.
 func (s *simulation) checkRateUsed() {
-	calls, limit := s.callsOf(fleetRate), s.plan.Types[fleetRate].FleetRate
-	if len(calls) == 0 {
+	calls, limit, queued := s.callsOf(fleetRate), s.plan.Types[fleetRate].FleetRate, s.backlogQueued()
+	first := slices.IndexFunc(calls, func(v visit) bool { return !v.sent.Before(queued) })
+	if first < 0 {
 		return
 	}
-	from, until := calls[0].sent, calls[0].sent
+	from, until := calls[first].sent, calls[first].sent
 	for _, t := range s.tasksOfType(fleetRate) {
 		if n := slices.IndexFunc(calls, func(v visit) bool { return v.task == t.ID }); n >= 0 && calls[n].sent.After(until) {
 			until = calls[n].sent
@@ -123,7 +124,7 @@ func (s *simulation) checkRateUsed() {
 	}
 	submitted := s.start.Add(s.plan.Specs[fleetRate+"0"].At)
 	until = s.unhindered(fleetRate, submitted, earliest(until, s.start.Add(faultPhase)))
-	calls = slices.DeleteFunc(calls, func(v visit) bool { return v.sent.After(until) })
+	calls = slices.DeleteFunc(calls[first:], func(v visit) bool { return v.sent.After(until) })
 	workers := map[string]bool{}
 	for _, v := range calls {
 		workers[v.worker] = true
@@ -134,6 +135,18 @@ func (s *simulation) checkRateUsed() {
 	}
 	made, least := len(calls), int(0.8*float64(limit.Calls)*float64(usable)/float64(limit.Period))
 	s.expect(checkRateUsed, made >= least, "a backlog gets %d calls from %s to %s, under a limit of %d in %v", made, clockTime(from), clockTime(until), limit.Calls, limit.Period)
+}
+
+// backlogQueued returns when the last task of the backlog first had a message. A fault can delay the orchestrator's
+// sends, while a duplicate of one task is already called.
+func (s *simulation) backlogQueued() (at time.Time) {
+	queued := map[string]bool{}
+	for _, e := range s.h.events {
+		if task := e.CorrelationID; e.Kind == "enqueued" && s.plan.carriesTasks(e.Entity) && s.plan.Tasks[task] == fleetRate && !queued[task] {
+			queued[task], at = true, e.At
+		}
+	}
+	return at
 }
 
 // checkRateWrites checks that a worker writes a rate-limit item at most once a second. It ignores writes during
