@@ -114,7 +114,7 @@ func (s *simulation) cancelWithTaskctl(ctx context.Context, task string) error {
 	}
 	var to tasks.Ref
 	to.MessageType, to.Key = s.addressOf(task)
-	if stateOf[typeFrom](s).adopted.Load() && !slices.ContainsFunc(fleet.Registrations, func(r registry.Registration) bool { return r.TypeFrom != "" }) {
+	if stateOf[typeFrom](s).adopted.Load() && !slices.ContainsFunc(fleet.Of(op.From.Entity()), func(r registry.Registration) bool { return r.TypeFrom != "" }) {
 		return errors.New("no worker with -type-from has registered, so the new message type names no task yet")
 	}
 	request := tasks.CancelRequest{Reason: "done by hand", Early: true, OnWait: func() { s.count(cancelsHeld) }}
