@@ -304,8 +304,9 @@ func ignored(ctx context.Context, d *demonstration) (sight, error) {
 	if err != nil {
 		return sight{}, fmt.Errorf("wait for the duplicate completion to be delivered: %w", err)
 	}
+	// The original has the same key, and may be settled after the duplicate's delivery.
 	settled, err := d.events.await(ctx, func(e event) bool {
-		return e.Kind == "settled" && e.Entity == subscription && e.Key == task+"/completed" && e.Seq > again.Seq
+		return e.Kind == "settled" && e.Entity == subscription && e.Sequence == again.Sequence && e.Seq > again.Seq
 	})
 	if err != nil {
 		return sight{}, fmt.Errorf("wait for the duplicate completion to be settled: %w", err)
