@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 const fleetRate = "fleet-rate"
@@ -140,10 +142,9 @@ func (s *simulation) checkRateUsed() {
 // backlogQueued returns when the last task of the backlog first had a message. A fault can delay the orchestrator's
 // sends, while a duplicate of one task is already called.
 func (s *simulation) backlogQueued() (at time.Time) {
-	queued := map[string]bool{}
-	for _, e := range s.h.events {
-		if task := e.CorrelationID; e.Kind == "enqueued" && s.plan.carriesTasks(e.Entity) && s.plan.Tasks[task] == fleetRate && !queued[task] {
-			queued[task], at = true, e.At
+	for _, t := range s.tasksOfType(fleetRate) {
+		if e := s.firstOf(t.ID, "enqueued"); e != nil {
+			at = message.Latest(at, e.At)
 		}
 	}
 	return at
