@@ -43,6 +43,7 @@ func testSQL(t *testing.T, release, from, to version) {
 	s.awaitJobs("IN_PROGRESS", "deposit/committed")
 	run(before, "start")
 
+	s.awaitDisconnected()
 	s.expireLocks()
 	s.wantUpgrade(release)
 	kill = s.spawn("env", command(now, "")...)
@@ -54,6 +55,7 @@ func testSQL(t *testing.T, release, from, to version) {
 		})
 		s.awaitJobs("IN_PROGRESS", "deposit/committed")
 		kill()
+		s.awaitDisconnected()
 		s.expireLocks()
 		s.spawn("env", command(before, "")...)
 	}

@@ -267,6 +267,22 @@ func (s *system) awaitListed(api, route, id string) {
 	})
 }
 
+// awaitDisconnected waits until Service Bus has no connection. A killed worker's connection can outlast it, and would
+// lock the messages that expireLocks frees.
+func (s *system) awaitDisconnected() {
+	s.t.Helper()
+	s.eventually(func() (bool, string) {
+		events, err := s.emulator.Events(s.t.Context(), 0)
+		must(s.t, err)
+		count := map[string]int{}
+		for _, e := range events {
+			count[e.Kind]++
+		}
+		open := count["connected"] - count["disconnected"]
+		return open == 0, fmt.Sprintf("%d connections are open", open)
+	})
+}
+
 // expireLocks frees the messages that a stopped process left locked.
 func (s *system) expireLocks() { s.jump("6m") }
 
