@@ -43,8 +43,8 @@
 //	go test ./test/sim -run '^TestOneHistory$' -seed=N
 //
 // -with and -without force features on and off, -healthy leaves out the faults of Azure and of the
-// hosts, and -check reports only one check. A history that takes five minutes of real time fails
-// with its seed and the goroutines that stall it.
+// hosts, and -check reports only one check. A history that computes or is blocked for five minutes
+// fails with its seed and the goroutines that stall it.
 //
 // `make sim-variants` mutates the product and runs up to 150 histories per mutant.
 //
