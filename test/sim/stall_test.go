@@ -41,15 +41,17 @@ func failIfStalled(seed uint64, again string) (stop func()) {
 // Real time alone would blame a history for a busy machine: CI runs the simulation at low priority.
 func stalls(done <-chan struct{}, limit time.Duration, used func() time.Duration) bool {
 	const samples = 10
-	start := used()
-	for last, idle := start, 0; last-start < limit && idle < samples; {
+	interval := limit / samples
+	var busy time.Duration
+	for last, idle := used(), 0; busy < limit && idle < samples; {
 		select {
 		case <-done:
 			return false
-		case <-time.After(limit / samples):
+		case <-time.After(interval):
 		}
 		now := used()
-		if idle++; now-last > limit/samples/100 {
+		busy += min(now-last, interval) // the process's other cores may run other histories
+		if idle++; now-last > interval/100 {
 			idle = 0
 		}
 		last = now
@@ -86,6 +88,7 @@ func TestWatchdog_DistinguishesAStallFromABusyMachine(t *testing.T) {
 		"blocked":       {func(d time.Duration) time.Duration { return d / 1000 }, limit},
 		"blocked later": {func(d time.Duration) time.Duration { return min(d, time.Minute) }, time.Minute + limit},
 		"loop":          {func(d time.Duration) time.Duration { return d }, limit},
+		"many cores":    {func(d time.Duration) time.Duration { return 16 * d }, limit},
 		"starved loop":  {func(d time.Duration) time.Duration { return d / 10 }, 10 * limit},
 		"starved":       {func(d time.Duration) time.Duration { return d / 20 }, ends},
 	} {
