@@ -212,8 +212,8 @@ build: ## build every binary into bin/
 fmt: ## format every Go file
 	gofmt -w $$(go list -f '{{.Dir}}' ./...)
 
-# For .ci/check: compiles what test-sql, lint, infra-check, browser and stripe need, and runs none of it.
-tools: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) bin/collector
+# For .ci/check: compiles what test-sql, lint, infra-check, demo, browser and stripe need, and runs none of it.
+tools: build bin/golangci-lint-$(GOLANGCI_LINT_VERSION) bin/collector
 	for module in infra/check test/e2e examples/stripe examples/clinic test/sql; do $(LESS_GC) go -C $$module list -export -test ./... >/dev/null; done
 
 # The file name includes the version, so each version is installed once.

@@ -71,7 +71,7 @@ type site struct {
 }
 
 var buildPrograms = sync.OnceValues(func() ([]byte, error) {
-	build := exec.CommandContext(context.Background(), "sh", "-c", "make -s bin/collector && go build -o bin/ ./cmd/... ./emulator")
+	build := exec.CommandContext(context.Background(), "make", "-s", "bin/collector", "build")
 	build.Dir = "../.."
 	return build.CombinedOutput()
 })
